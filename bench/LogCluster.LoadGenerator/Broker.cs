@@ -46,7 +46,7 @@ internal abstract class Broker : IAsyncDisposable
     public void Kill()
     {
         var id = ProcessId;
-        Process.Start("kill", $"-KILL {id}").WaitForExit();
+        Signals.Send(id, Signals.Kill);
         while (!HasEnded(id))
             Thread.Sleep(1);
     }
@@ -75,20 +75,14 @@ internal abstract class Broker : IAsyncDisposable
 
 internal sealed class LogClusterBroker(string executable, int port, string name = "LogCluster") : Broker(name, port)
 {
-    private static readonly TimeSpan StopPatience = TimeSpan.FromMinutes(5);
-
-    private Process? _process;
+    private NodeProcess? _process;
 
     public override int ProcessId => _process!.Id;
 
     public override void Start() =>
-        _process = NodeProcess.Start(
+        _process = MeasuredProcess.Start(
             executable,
-            [
-                .. new[] { $"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}" }
-                    .Concat(Settings)
-                    .SelectMany(setting => new[] { "--set", setting }),
-            ]
+            NodeProcess.Set([$"listeners=PLAINTEXT://127.0.0.1:{Port}", $"log.dirs={DataDirectory}", .. Settings])
         );
 
     public override void Launch() => Start();
@@ -114,8 +108,8 @@ internal sealed class LogClusterBroker(string executable, int port, string name 
     {
         if (_process is null)
             return;
-        Process.Start("kill", $"-TERM {ProcessId}").WaitForExit();
-        _process.WaitForExit(StopPatience);
+        if (!_process.HasEnded)
+            _process.StopAsync().GetAwaiter().GetResult();
         _process.Dispose();
         _process = null;
     }
@@ -137,20 +131,11 @@ internal sealed class KafkaBroker(string scripts, int port) : Broker("Kafka", po
         Cluster("stop", Directory);
     }
 
-    public override void Launch() => _ = NodeProcess.Start(Path.Combine(scripts, "cluster"), "restart", Directory, "1");
+    public override void Launch() => _ = MeasuredProcess.Start(Path.Combine(scripts, "cluster"), "restart", Directory, "1");
 
     protected override void Stop() => Cluster("stop", Directory);
 
-    private void Cluster(params string[] args)
-    {
-        var start = new ProcessStartInfo(Path.Combine(scripts, "cluster"), args) { UseShellExecute = false };
-        start.Environment["PORT"] = Port.ToString(CultureInfo.InvariantCulture);
-        start.RedirectStandardOutput = true;
-        using var process = Process.Start(start)!;
-        process.WaitForExit();
-        if (process.ExitCode != 0)
-            throw new InvalidOperationException($"cluster {args[0]} failed with exit code {process.ExitCode}");
-    }
+    private void Cluster(params string[] args) => PeerScript.Run(Path.Combine(scripts, "cluster"), Port, args);
 }
 
 /// <summary>

@@ -8,8 +8,6 @@ namespace LogCluster.LoadGenerator;
 /// </summary>
 internal static class StockClient
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
     public static void Produce(
         string bootstrap,
         string topic,
@@ -58,7 +56,7 @@ internal static class StockClient
             }
         }
 
-        producer.Flush(Patience);
+        producer.Flush(Wait.LongPatience);
         if (failed > 0)
             throw new InvalidOperationException($"{failed} of {count} records were not acknowledged");
     }
@@ -81,7 +79,7 @@ internal static class StockClient
         consumer.Assign(new TopicPartitionOffset(topic, 0, Offset.Beginning));
         for (var i = 0L; i < count; i++)
         {
-            if (consumer.Consume(Patience) is null)
+            if (consumer.Consume(Wait.LongPatience) is null)
                 throw new InvalidOperationException($"only {i} of {count} records arrived");
         }
     }

@@ -3,7 +3,6 @@ using LogCluster.Chaos;
 using LogCluster.Chaos.Nodes;
 using LogCluster.Chaos.Reports;
 using LogCluster.Chaos.Scenarios;
-using LogCluster.Interop.Processes;
 
 if (Options.TryParse(args) is not { } options)
 {

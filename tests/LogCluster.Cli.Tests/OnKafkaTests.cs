@@ -1,6 +1,4 @@
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests;
 

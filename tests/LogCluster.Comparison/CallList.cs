@@ -88,7 +88,7 @@ internal sealed class CallList
             Run = async peer =>
             {
                 var response = await last.Run(peer);
-                await Task.Delay(TimeSpan.FromSeconds(1));
+                await RealTime.PassAsync(TimeSpan.FromSeconds(1));
                 return response;
             },
         };

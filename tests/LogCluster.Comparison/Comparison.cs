@@ -32,7 +32,7 @@ internal sealed class Comparison(Peer kafka, Peer own, TextWriter? transcript)
             var open = different.Where(difference => AcceptedDifferences.ReasonFor(call, difference) is null).ToList();
             if (open.Count > 0 && call.IsRead && repeat < RepeatsMax && !actual.IsClosedConnection)
             {
-                await Task.Delay(RepeatDelay);
+                await RealTime.PassAsync(RepeatDelay);
                 continue;
             }
 

@@ -14,10 +14,9 @@ var isAccess = isSplit || args[0] == "--access";
 var properties = isAccess ? AccessCalls.Properties : AllCalls.Properties;
 args = isCluster || isAccess ? args[1..] : args;
 var nodeCount = isCluster ? FollowerCalls.NodeCount : 1;
-var firstPort =
-    args.Length > 2 ? int.Parse(args[2])
-    : isCluster ? 22_120
-    : 22_100;
+
+// Our nodes have the ports of Kafka's plus 10, and each controller has the port of its broker plus 1,000.
+var firstPort = args.Length > 2 ? int.Parse(args[2]) : Ports.Free(1, 2, 10, 11, 12, 1_000, 1_001, 1_002, 1_010, 1_011, 1_012);
 await using var kafkaRun = new KafkaRun(args[1], firstPort, nodeCount);
 await using var ownRun = new LogClusterRun(args[0], firstPort + 10, nodeCount) { IsSplit = isSplit };
 await Task.WhenAll(kafkaRun.StartAsync(properties), ownRun.StartAsync(properties));

@@ -9,7 +9,6 @@ using LogCluster.Protocol;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Settings;
 using LogCluster.Security.Tls;
-using LogCluster.Server.Tests.Authentication;
 
 namespace LogCluster.Fuzz;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Server.Tests;
 

@@ -11,8 +11,6 @@ public sealed class ConcurrentFlushTests
 {
     private const string FirstSegment = "00000000000000000000.log";
 
-    private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(200);
-
     private readonly SimulatedDisk _disk = new(1);
 
     [Fact]
@@ -25,8 +23,7 @@ public sealed class ConcurrentFlushTests
         var first = Task.Run(() => log.Flush(0));
         slow.Begun.Wait();
         Append(log);
-        var second = Task.Run(() => log.Flush(0));
-        await Task.WhenAny(second, Task.Delay(Soon));
+        var second = await FlushUntilBlockedAsync(log);
         Assert.Equal(0, log.RecoveryPoint);
         slow.Resume();
         await Task.WhenAll(first, second);
@@ -44,8 +41,7 @@ public sealed class ConcurrentFlushTests
         var first = Task.Run(() => log.Flush(0));
         slow.Begun.Wait();
         Append(log);
-        var second = Task.Run(() => log.Flush(0));
-        await Task.WhenAny(second, Task.Delay(Soon));
+        var second = await FlushUntilBlockedAsync(log);
         _disk.Faults.FailFlushIn = 1;
         slow.Resume();
         await Assert.ThrowsAsync<IOException>(() => first);
@@ -94,6 +90,19 @@ public sealed class ConcurrentFlushTests
         Assert.Equal(1, log.Retention.DeleteOldSegments(1, 0));
         await AppendDuringAsync(slow, log, () => log.Retention.PurgeDeleted(long.MaxValue));
         Assert.DoesNotContain(_disk.ListFiles(TestLog.Directory), name => name.EndsWith(".deleted", StringComparison.Ordinal));
+    }
+
+    /// <summary>Starts a flush, and returns it when it has ended or waits.</summary>
+    private static async Task<Task> FlushUntilBlockedAsync(PartitionLog log)
+    {
+        Thread? thread = null;
+        var flush = Task.Run(() =>
+        {
+            Volatile.Write(ref thread, Thread.CurrentThread);
+            log.Flush(0);
+        });
+        await Wait.UntilAsync(() => flush.IsCompleted || Volatile.Read(ref thread)?.ThreadState.HasFlag(ThreadState.WaitSleepJoin) == true);
+        return flush;
     }
 
     /// <summary>If the append waited for the maintenance, the slow call would time out and fail it.</summary>

@@ -3,8 +3,6 @@ namespace LogCluster.Testing.Tests;
 /// <summary>Confluent.Kafka on a test cluster.</summary>
 internal static class Clients
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     public static IProducer<Null, string> Producer(this TestCluster kafka, Action<ProducerConfig>? change = null, string? user = null)
     {
         var config = new ProducerConfig(kafka.ClientConfig(user))
@@ -40,7 +38,7 @@ internal static class Clients
         [
             .. Enumerable
                 .Range(0, count)
-                .Select(_ => (consumer.Consume(Patience) ?? throw new TimeoutException("No record arrived.")).Message.Value),
+                .Select(_ => (consumer.Consume(Wait.Patience) ?? throw new TimeoutException("No record arrived.")).Message.Value),
         ];
 
     /// <summary>Numbered values of 1 KB.</summary>

@@ -27,7 +27,9 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         await producer.SendAsync("t", "a");
         await kafka.Nodes[0].PauseAsync();
         var sent = producer.SendAsync("t", "b");
-        await Task.Delay(500);
+        // A request of another client times out meanwhile.
+        using var other = kafka.Consumer("t");
+        Assert.Throws<KafkaException>(() => other.QueryWatermarkOffsets(new("t", 0), TimeSpan.FromSeconds(1)));
         Assert.False(sent.IsCompleted);
         kafka.Nodes[0].Resume();
         await sent;
@@ -69,11 +71,14 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         await producer.SendAsync("kept", "a");
         kafka.AdvanceClock(TimeSpan.FromDays(30));
         using var consumer = kafka.Consumer("kept");
-        Assert.True(SpinWait.SpinUntil(() => StartOf("short") == 1, Clients.Patience));
-        await Task.Delay(1_500);
+        await Wait.UntilAsync(() => StartOf("short") == 1);
+        // When a second pass of retention has deleted a record, the first one has seen every topic.
+        await producer.SendAsync("short", "b");
+        kafka.AdvanceClock(TimeSpan.FromDays(30));
+        await Wait.UntilAsync(() => StartOf("short") == 2);
         Assert.Equal(0, StartOf("kept"));
 
-        long StartOf(string topic) => consumer.QueryWatermarkOffsets(new(topic, 0), Clients.Patience).Low;
+        long StartOf(string topic) => consumer.QueryWatermarkOffsets(new(topic, 0), Wait.Patience).Low;
     }
 
     [Fact]
@@ -81,7 +86,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
     {
         await using var kafka = await TestCluster.StartAsync();
         using var producer = kafka.Producer(config => config.TransactionalId = "writer");
-        producer.InitTransactions(Clients.Patience);
+        producer.InitTransactions(Wait.Patience);
         producer.BeginTransaction();
         await producer.SendAsync("t", "a", "b");
         producer.CommitTransaction();
@@ -90,10 +95,12 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         producer.AbortTransaction();
         var caughtUp = kafka.WaitForGroupAsync("readers", "t");
         using var consumer = kafka.Consumer("t");
-        consumer.Commit(consumer.Consume(Clients.Patience));
-        await Task.Delay(700);
+        consumer.Commit(consumer.Consume(Wait.Patience));
+        // A second wait gives up meanwhile.
+        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(1));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => kafka.WaitForGroupAsync("readers", "t", limit.Token));
         Assert.False(caughtUp.IsCompleted);
-        consumer.Commit(consumer.Consume(Clients.Patience));
+        consumer.Commit(consumer.Consume(Wait.Patience));
         await caughtUp;
     }
 
@@ -149,7 +156,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
     {
         await using var kafka = await TestCluster.StartAsync();
         using var producer = kafka.Producer(config => (config.TransactionalId, config.TransactionTimeoutMs) = ("writer", 600_000));
-        producer.InitTransactions(Clients.Patience);
+        producer.InitTransactions(Wait.Patience);
         producer.BeginTransaction();
         await producer.SendAsync("t", "aborted");
         using var other = kafka.Producer();

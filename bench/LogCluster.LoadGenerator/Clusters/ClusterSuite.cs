@@ -25,7 +25,6 @@ internal static class ClusterSuite
     private static readonly TimeSpan SteadyTime = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan IdleTime = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
     /// <param name="args">The gigabytes of each load.</param>
@@ -193,7 +192,7 @@ internal static class ClusterSuite
     internal static int LeaderOf(MeasuredCluster cluster, string topic)
     {
         using var admin = cluster.Admin();
-        return admin.GetMetadata(topic, Patience).Topics[0].Partitions[0].Leader;
+        return admin.GetMetadata(topic, Wait.LongPatience).Topics[0].Partitions[0].Leader;
     }
 
     private static void UntilInSync(MeasuredCluster cluster, string topic)
@@ -202,7 +201,7 @@ internal static class ClusterSuite
         var clock = Stopwatch.StartNew();
         while (!IsInSync(admin, topic))
         {
-            if (clock.Elapsed > Patience)
+            if (clock.Elapsed > Wait.LongPatience)
                 throw new InvalidOperationException($"some replicas of {topic} did not get in sync");
             Thread.Sleep(PollInterval);
         }
@@ -212,7 +211,7 @@ internal static class ClusterSuite
     {
         try
         {
-            var partitions = admin.GetMetadata(topic, Patience).Topics[0].Partitions;
+            var partitions = admin.GetMetadata(topic, Wait.LongPatience).Topics[0].Partitions;
             return partitions.Count > 0 && partitions.TrueForAll(partition => partition.InSyncReplicas.Length == Nodes);
         }
         catch (KafkaException)

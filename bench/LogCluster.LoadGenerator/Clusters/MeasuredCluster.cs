@@ -11,11 +11,7 @@ namespace LogCluster.LoadGenerator.Clusters;
 /// </summary>
 internal abstract class MeasuredCluster(string name, int port, int count) : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
-
-    protected const int KillSignal = 9;
-    protected const int TerminateSignal = 15;
 
     public string Name { get; } = name;
 
@@ -55,7 +51,8 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
                 );
                 return;
             }
-            catch (CreateTopicsException e) when (clock.Elapsed < Patience && e.Results[0].Error.Code == ErrorCode.InvalidReplicationFactor)
+            catch (CreateTopicsException e)
+                when (clock.Elapsed < Wait.LongPatience && e.Results[0].Error.Code == ErrorCode.InvalidReplicationFactor)
             {
                 await Task.Delay(RetryDelay);
             }
@@ -82,7 +79,7 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
                 await admin.ListOffsetsAsync(ends);
                 return;
             }
-            catch (KafkaException) when (clock.Elapsed < Patience)
+            catch (KafkaException) when (clock.Elapsed < Wait.LongPatience)
             {
                 // A partition is not known yet, or has no log.
             }
@@ -101,9 +98,6 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
     public abstract void Terminate(int id);
 
     public abstract ValueTask DisposeAsync();
-
-    protected void Signal(int id, int signal) =>
-        Process.Start("kill", string.Create(CultureInfo.InvariantCulture, $"-{signal} {ProcessIdOf(id)}")).WaitForExit();
 }
 
 /// <summary>Combined nodes of LogCluster with ids from 1, each in its own process. The log has the voters. Disposing kills them.</summary>
@@ -113,12 +107,12 @@ internal sealed class NodeCluster : MeasuredCluster
 
     private readonly string _executable;
     private readonly string[] _settings;
-    private readonly Process?[] _processes;
+    private readonly NodeProcess?[] _processes;
 
     public NodeCluster(string executable, int port, int count, string name = "LogCluster", params string[] settings)
         : base(name, port, count)
     {
-        (_executable, _settings, _processes) = (executable, settings, new Process?[count]);
+        (_executable, _settings, _processes) = (executable, settings, new NodeProcess?[count]);
         var random = new Random();
         var voters = string.Join(',', Ids.Select(id => $"{id}@127.0.0.1:{ControllerPortOf(id)}:{Core.Uuid.Random(random)}"));
         foreach (var id in Ids)
@@ -161,33 +155,17 @@ internal sealed class NodeCluster : MeasuredCluster
             .. _settings.SelectMany(setting => new[] { "--set", setting }),
         ];
 
-    public override void Start(int id) => _processes[id - 1] = NodeProcess.Start(_executable, SettingsOf(id));
+    public override void Start(int id) => _processes[id - 1] = MeasuredProcess.Start(_executable, SettingsOf(id));
 
-    public override void Kill(int id)
-    {
-        Signal(id, KillSignal);
-        _processes[id - 1]!.WaitForExit();
-    }
+    public override void Kill(int id) => _processes[id - 1]!.StopAsync(Signals.Kill).GetAwaiter().GetResult();
 
-    public override void Terminate(int id)
-    {
-        Signal(id, TerminateSignal);
-        _processes[id - 1]!.WaitForExit();
-    }
+    public override void Terminate(int id) => _processes[id - 1]!.StopAsync().GetAwaiter().GetResult();
 
-    private void RunToEnd(string[] args)
-    {
-        using var process = Process.Start(
-            new ProcessStartInfo(_executable, args) { UseShellExecute = false, RedirectStandardOutput = true }
-        )!;
-        process.WaitForExit();
-        if (process.ExitCode != 0)
-            throw new InvalidOperationException($"logcluster {string.Join(' ', args)} ended with {process.ExitCode}");
-    }
+    private void RunToEnd(string[] args) => new Tool(_executable, args).RunAsync().GetAwaiter().GetResult();
 
     public override ValueTask DisposeAsync()
     {
-        foreach (var id in Ids.Where(id => _processes[id - 1] is { HasExited: false }))
+        foreach (var id in Ids.Where(id => _processes[id - 1] is { HasEnded: false }))
             Kill(id);
         System.IO.Directory.Delete(Directory, recursive: true);
         return default;

@@ -31,7 +31,6 @@ internal sealed partial class SteadyProducer
 {
     private const int RecordsBetweenOthers = 50;
     private const int KeyBytes = 8;
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly SteadyLoad _load;
     private readonly IProducer<byte[]?, byte[]> _producer;
@@ -110,7 +109,7 @@ internal sealed partial class SteadyProducer
     {
         _isStopping = true;
         _thread.Join();
-        _producer.Flush(Patience);
+        _producer.Flush(Wait.LongPatience);
         _producer.Dispose();
     }
 

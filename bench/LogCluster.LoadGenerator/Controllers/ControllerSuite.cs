@@ -21,7 +21,6 @@ internal static class ControllerSuite
     private const int DefaultKills = 10;
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
     private static int _names;
 
     /// <param name="args">The number of topics to create each way, and the number of controllers to kill.</param>
@@ -97,7 +96,7 @@ internal static class ControllerSuite
         var clock = Stopwatch.StartNew();
         for (var i = 0; !await TryWriteAsync(cluster, asked[i % asked.Length]); i++)
         {
-            if (clock.Elapsed > Patience)
+            if (clock.Elapsed > Wait.Patience)
                 throw new InvalidOperationException("no node created a topic within a minute");
             await Task.Delay(RetryDelay);
         }

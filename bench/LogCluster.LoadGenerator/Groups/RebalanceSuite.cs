@@ -15,7 +15,6 @@ internal static class RebalanceSuite
     /// <summary>The first round includes the warm-up of the JVM.</summary>
     private const int Rounds = 3;
     private const int ProbeIntervalMs = 50;
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
     private static readonly string[] Settings = ["offsets.topic.num.partitions=1"];
 
     /// <summary>The arguments are the numbers of members and partitions, by default 1000 and 10000.</summary>
@@ -61,7 +60,7 @@ internal static class RebalanceSuite
     private static async Task UntilIdleAsync(Broker broker)
     {
         const double IdleCpuSeconds = 0.1;
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Patience; )
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Wait.LongPatience; )
         {
             var before = broker.Figures.CpuSeconds;
             await Task.Delay(TimeSpan.FromSeconds(2));
@@ -81,7 +80,7 @@ internal static class RebalanceSuite
         var running = members.ConvertAll(member => Task.Run(() => member.RunAsync(stop.Token)));
         while (!IsStable(members, partitions) && !running.Exists(task => task.IsFaulted))
         {
-            if (clock.Elapsed > Patience)
+            if (clock.Elapsed > Wait.LongPatience)
                 throw new TimeoutException($"The group did not become stable on {broker.Name}.");
             await Task.WhenAll(
                 beats.TimeAsync(probe.HeartbeatAsync),

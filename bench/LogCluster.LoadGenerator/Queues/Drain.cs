@@ -14,7 +14,7 @@ internal sealed class Drain(int workers, int backlog)
     public const int BatchRecords = 32;
 
     /// <summary>Shorter than the lock of a record, so that none is delivered twice.</summary>
-    private static readonly TimeSpan JoinPatience = TimeSpan.FromSeconds(28);
+    private static readonly TimeSpan JoinTimeMax = TimeSpan.FromSeconds(28);
 
     private readonly TaskCompletionSource _joined = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -41,7 +41,7 @@ internal sealed class Drain(int workers, int backlog)
     /// <summary>Measures until the backlog is empty, or the time is over.</summary>
     public async Task<DrainFigures> MeasureAsync(Func<double> cpuSeconds)
     {
-        await Task.WhenAny(_joined.Task, Task.Delay(JoinPatience));
+        await Task.WhenAny(_joined.Task, Task.Delay(JoinTimeMax));
         var (present, before, clock) = (Volatile.Read(ref _present), cpuSeconds(), Stopwatch.StartNew());
         _started.SetResult();
         if (present < workers)

@@ -1,5 +1,5 @@
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Queues;
+using LogCluster.Harness.Clients;
 using LogCluster.LoadGenerator.Clusters;
 
 namespace LogCluster.LoadGenerator.Queues;

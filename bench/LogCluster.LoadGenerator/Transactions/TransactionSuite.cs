@@ -131,8 +131,6 @@ internal static class TransactionalLoad
     /// <summary>Few enough that a flush before the commit takes milliseconds.</summary>
     private const int UnacknowledgedMax = 2_000;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     /// <summary>Returns the acknowledged megabytes a second, and how long each commit took after its records were acknowledged.</summary>
     public static (double Megabytes, List<TimeSpan> Commits) Run(
         string bootstrap,
@@ -155,7 +153,7 @@ internal static class TransactionalLoad
             }
         ).Build();
         if (interval is not null)
-            producer.InitTransactions(Patience);
+            producer.InitTransactions(Wait.Patience);
         var payload = Payload.Of(RecordBytes);
         var commits = new List<TimeSpan>();
         var sent = 0L;
@@ -171,7 +169,7 @@ internal static class TransactionalLoad
             producer.BeginTransaction();
             sent += Send(producer, topic, partitions, payload, interval.Value);
             var started = Stopwatch.GetTimestamp();
-            producer.CommitTransaction(Patience);
+            producer.CommitTransaction(Wait.Patience);
             commits.Add(Stopwatch.GetElapsedTime(started));
         }
 
@@ -196,7 +194,7 @@ internal static class TransactionalLoad
             }
         }
 
-        producer.Flush(Patience);
+        producer.Flush(Wait.Patience);
         return sent;
     }
 }

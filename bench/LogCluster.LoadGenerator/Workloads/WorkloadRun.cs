@@ -25,7 +25,6 @@ internal static class WorkloadRun
     private const int ColdRecords = 500_000;
     private const double BytesPerGigabyte = 1e9;
     private static readonly TimeSpan WarmUpTime = TimeSpan.FromSeconds(4);
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     /// <param name="run">Makes the names of topics and groups unique.</param>
     public static async Task<WorkloadFigures> MeasureAsync(MeasuredCluster cluster, Workload workload, int run, TimeSpan time)
@@ -115,7 +114,7 @@ internal static class WorkloadRun
             || consumers.Sum(consumer => consumer.AssignedPartitions) != partitions
         )
         {
-            if (clock.Elapsed > Patience)
+            if (clock.Elapsed > Wait.Patience)
                 throw new InvalidOperationException($"the consumers were not assigned all {partitions} partitions");
             await Task.Delay(20);
         }

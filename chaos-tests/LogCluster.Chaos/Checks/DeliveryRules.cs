@@ -1,5 +1,4 @@
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Checks;
 

@@ -1,5 +1,4 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 

@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -8,7 +7,7 @@ namespace LogCluster.Chaos.Clients;
 internal sealed class CommittedOffsets : IAsyncDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan ResponsePatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _run;
@@ -33,7 +32,7 @@ internal sealed class CommittedOffsets : IAsyncDisposable
             var startMs = HistoryWriter.NowMs;
             try
             {
-                foreach (var committed in consumer.Committed(partitions, ResponsePatience))
+                foreach (var committed in consumer.Committed(partitions, RequestTimeout))
                 {
                     var offset = committed.Offset == Offset.Unset ? -1 : committed.Offset.Value;
                     history.Add(
@@ -52,7 +51,7 @@ internal sealed class CommittedOffsets : IAsyncDisposable
                 // The coordinator is down.
             }
 
-            await Task.Delay(Pause);
+            await RealTime.PassAsync(Pause);
         }
 
         HungClient.Dispose(consumer.Dispose);

@@ -1,7 +1,6 @@
 using System.Text;
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
 using LogCluster.Rules;
 
 namespace LogCluster.Chaos.Clients;
@@ -65,7 +64,7 @@ internal sealed class ExchangeClient : IAsyncDisposable
     {
         for (var number = 0; !_isStopping; number++)
         {
-            await Task.Delay(50);
+            await RealTime.PassAsync(50);
             var (id, dueMs, cancels) = ($"{number}", NowMs + DelayMs, number % 3 == 2);
             var isAccepted = await TrySendAsync(id, QueueHeaders.DeliverAt, $"{dueMs}");
             if (number % 3 == 1)

@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 

@@ -1,7 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -56,7 +54,7 @@ internal sealed class QueueClients : IAsyncDisposable
         {
             try
             {
-                await Task.Delay(50);
+                await RealTime.PassAsync(50);
                 acknowledged.Add(
                     (await producer.ProduceAsync(QueueApplication.Topic, new() { Key = $"{number % 3}", Value = $"{number}" })).Value
                 );

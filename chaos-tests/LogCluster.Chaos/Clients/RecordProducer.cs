@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -73,10 +72,10 @@ internal sealed class RecordProducer : IAsyncDisposable
                 if (_self.IsIdempotent && report.Error.IsError)
                     Volatile.Write(ref hasFailed, true);
             });
-            await Task.Delay(_pace);
+            await RealTime.PassAsync(_pace);
         }
 
-        producer.Flush(StockClient.Patience);
+        producer.Flush(Wait.Patience);
     }
 
     public static string NameOf(TopicPartition partition) => $"{partition.Topic}-{partition.Partition.Value}";

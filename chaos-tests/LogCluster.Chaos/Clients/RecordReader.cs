@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Text;
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 

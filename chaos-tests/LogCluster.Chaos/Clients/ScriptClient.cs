@@ -1,9 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Groups;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Clients;
 

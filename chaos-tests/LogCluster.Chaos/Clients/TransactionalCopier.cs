@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Transactions;
 
 namespace LogCluster.Chaos.Clients;
 

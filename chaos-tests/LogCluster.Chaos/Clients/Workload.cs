@@ -1,9 +1,7 @@
-using System.Diagnostics;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Chaos.Clients;
 
@@ -39,8 +37,6 @@ internal sealed class Workload : IAsyncDisposable
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan SlowPace = TimeSpan.FromMilliseconds(25);
 
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
-
     private readonly HistoryWriter _history;
     private readonly List<IAsyncDisposable> _producers = [];
     private readonly List<IAsyncDisposable> _readers = [];
@@ -74,7 +70,7 @@ internal sealed class Workload : IAsyncDisposable
                         Configs = ConfigsOf(topic.Key),
                     })
             );
-        await cluster.BecomesInSyncAsync(StockClient.Patience);
+        await cluster.AwaitServiceAsync();
         var workload = new Workload(history);
         history.Add(new ReaderStarted(Group, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
         history.Add(new ReaderStarted(ConsumerGroup, [.. Of(Ordered).Select(RecordProducer.NameOf)]));
@@ -121,8 +117,7 @@ internal sealed class Workload : IAsyncDisposable
     public async Task StopAsync(TimeSpan patience)
     {
         await DisposeAsync(_producers);
-        for (var clock = Stopwatch.StartNew(); !_history.IsAllRead && clock.Elapsed < patience; )
-            await Task.Delay(PollInterval);
+        await Wait.IsReachedAsync(() => Task.FromResult(_history.IsAllRead), patience);
         _history.Add(new ClientsStopped(HistoryWriter.NowMs));
         await DisposeAsync(_readers);
     }

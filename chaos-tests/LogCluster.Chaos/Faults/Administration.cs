@@ -1,9 +1,7 @@
-using System.Diagnostics;
 using System.Globalization;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using LogCluster.Chaos.Nodes;
-using LogCluster.Interop.Drivers;
 using LogCluster.Protocol;
 using Node = LogCluster.Chaos.Nodes.Node;
 
@@ -15,7 +13,6 @@ namespace LogCluster.Chaos.Faults;
 internal static class Administration
 {
     private const int TimeoutMs = 10_000;
-    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>Errors of a retry after a success whose response was lost, and of a change to a topic that does not exist.</summary>
     private static readonly ErrorCode[] NothingToDo =
@@ -113,37 +110,26 @@ internal static class Administration
         new(name, target, TimeSpan.Zero, change, () => Task.CompletedTask);
 
     /// <summary>Retries until the call succeeds or has nothing to do.</summary>
-    private static async Task RetryAsync(Cluster cluster, Func<IAdminClient, Task> call)
+    private static Task RetryAsync(Cluster cluster, Func<IAdminClient, Task> call)
     {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (true)
+        return Wait.RetryAsync(CallAsync, e => e is KafkaException, goal: "a change");
+
+        async Task CallAsync()
         {
             using var admin = StockClient.Admin(cluster.Bootstrap);
             try
             {
                 await call(admin);
-                return;
             }
             catch (KafkaException e) when (CodesOf(e).All(NothingToDo.Contains))
             {
-                return;
-            }
-            catch (KafkaException) when (!patience.IsCancellationRequested)
-            {
-                await Task.Delay(RetryInterval);
+                // The cluster is as the call wants it.
             }
         }
     }
 
     /// <summary>Retries until the cluster accepts a request, which returns its error.</summary>
-    private static async Task RetryAsync(Func<Task<Core.ErrorCode>> call)
-    {
-        for (var clock = Stopwatch.StartNew(); await call() is not Core.ErrorCode.None and var error; await Task.Delay(RetryInterval))
-        {
-            if (clock.Elapsed > StockClient.Patience)
-                throw new TimeoutException($"a change was refused again and again with the error {error}");
-        }
-    }
+    private static Task RetryAsync(Func<Task<Core.ErrorCode>> call) => Wait.ForAsync(call, error => error == Core.ErrorCode.None);
 
     private static IEnumerable<ErrorCode> CodesOf(KafkaException fault) =>
         fault switch

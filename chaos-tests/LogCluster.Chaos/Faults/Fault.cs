@@ -17,7 +17,7 @@ internal sealed record Fault(string Name, string Target, TimeSpan Duration, Func
         try
         {
             await Begin();
-            await Task.Delay(Duration);
+            await RealTime.PassAsync(Duration);
             await End();
         }
         finally

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using LogCluster.Chaos.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Faults;
 
@@ -68,7 +67,7 @@ internal static class FileFaults
                 foreach (var (index, directory) in node.LogDirectories.Index())
                     await new Tool("cp", "-a", directory, Path.Combine(backup, $"{index}")).RunAsync();
                 await node.StartAsync();
-                await Task.Delay(BackupAge);
+                await RealTime.PassAsync(BackupAge);
                 await node.KillAsync();
                 await Cluster.EmptyAsync(node);
                 foreach (var (index, directory) in node.LogDirectories.Index())

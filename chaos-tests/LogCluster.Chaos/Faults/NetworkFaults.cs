@@ -53,9 +53,9 @@ internal static class NetworkFaults
                 for (var i = 0; i < times; i++)
                 {
                     await Isolate(cluster, node, FlapInterval).Begin();
-                    await Task.Delay(FlapInterval);
+                    await RealTime.PassAsync(FlapInterval);
                     await cluster.Network.HealAsync();
-                    await Task.Delay(FlapInterval);
+                    await RealTime.PassAsync(FlapInterval);
                 }
             },
             () => Task.CompletedTask

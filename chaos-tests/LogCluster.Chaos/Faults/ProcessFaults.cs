@@ -41,7 +41,7 @@ internal static class ProcessFaults
             foreach (var (node, pause) in order.Zip(pauses))
             {
                 starts.Add(node.StartAsync());
-                await Task.Delay(pause);
+                await RealTime.PassAsync(pause);
             }
 
             await Task.WhenAll(starts);

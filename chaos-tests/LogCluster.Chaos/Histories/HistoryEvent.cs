@@ -1,6 +1,5 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Histories;
 

@@ -1,9 +1,6 @@
-using System.Diagnostics;
 using Confluent.Kafka;
 using LogCluster.Chaos.Histories;
 using LogCluster.Core;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Security;
@@ -17,8 +14,7 @@ internal sealed class Cluster : IAsyncDisposable
     public const int Size = 3;
 
     private const string ClusterId = "Y2hhb3MtdGVzdHMtY2x1cw";
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan ResponsePatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
     private static readonly string[] Common =
     [
         "default.replication.factor=3",
@@ -102,6 +98,7 @@ internal sealed class Cluster : IAsyncDisposable
             await Task.WhenAll(cluster._nodes.Select(node => node.StartAsync()));
             if (files is not null)
                 await cluster.LogInAsync(files);
+            await cluster.AwaitServiceAsync();
             return cluster;
         }
         catch
@@ -114,8 +111,8 @@ internal sealed class Cluster : IAsyncDisposable
     private async Task LogInAsync(SecurityFiles files)
     {
         var broker = $"{_nodes[0].Address}:{Node.Port + 2}";
-        await files.ApplyUserAsync(broker, "topic/*", "group/*", "transactional-id/*");
-        await files.LogctlAsync(broker, "quotas", "set", $"user/{SecurityFiles.User}", "--produce", "1MB", "--consume", "2MB");
+        // On a busy machine, a node that has just started may close a connection after the handshake. logctl takes that for a refusal.
+        await Wait.RetryAsync(ApplyUserAsync, e => e is InvalidOperationException, Wait.LongPatience);
         StockClient.UseLogin(Bootstrap, files.UserLogin);
         var admin = PropertiesFile
             .Parse(await File.ReadAllLinesAsync(files.AdminProperties))
@@ -123,6 +120,19 @@ internal sealed class Cluster : IAsyncDisposable
         Dialer = ClientSecurity
             .Of(new SecuritySettings(admin.GetValueOrDefault), TimeProvider.System)
             .Over(new TcpNetwork(new TcpNetworkOptions()));
+
+        async Task ApplyUserAsync()
+        {
+            await files.ApplyUserAsync(broker, "topic/*", "group/*", "transactional-id/*");
+            await files.LogctlAsync(broker, "quotas", "set", $"user/{SecurityFiles.User}", "--produce", "1MB", "--consume", "2MB");
+        }
+    }
+
+    /// <summary>Waits until the cluster is complete before the first fault. A slow start breaks no promise, so it has much time.</summary>
+    public async Task AwaitServiceAsync()
+    {
+        if (!await BecomesInSyncAsync(Wait.LongPatience))
+            throw new TimeoutException("the cluster did not become complete before the first fault");
     }
 
     private string DirectoryOf(int id) => Path.Combine(_directory, $"node-{id}");
@@ -144,16 +154,11 @@ internal sealed class Cluster : IAsyncDisposable
     public Node LeaderOf(string topic, int partition)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < StockClient.Patience; Thread.Sleep(PollInterval))
-        {
-            if (
-                admin.GetMetadata(topic, ResponsePatience).Topics[0].Partitions.Find(found => found.PartitionId == partition) is
-                { Leader: > 0 } led
-            )
-                return _nodes[led.Leader - 1];
-        }
+        var leader = Wait.ForAsync(() => Task.FromResult(Look()), id => id > 0, goal: $"a leader of {topic}-{partition}");
+        return _nodes[leader.GetAwaiter().GetResult() - 1];
 
-        throw new TimeoutException($"{topic}-{partition} has no leader");
+        int Look() =>
+            admin.GetMetadata(topic, RequestTimeout).Topics[0].Partitions.Find(found => found.PartitionId == partition)?.Leader ?? -1;
     }
 
     /// <summary>
@@ -163,26 +168,21 @@ internal sealed class Cluster : IAsyncDisposable
     public async Task<bool> BecomesInSyncAsync(TimeSpan patience)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < patience; await Task.Delay(PollInterval))
-        {
-            if (IsInSync(admin) && await Quorum.IsCompleteAsync(this))
-                return true;
-        }
-
-        return false;
+        return await Wait.IsReachedAsync(() => IsInSyncAsync(admin), patience);
     }
 
-    private static bool IsInSync(IAdminClient admin)
+    private async Task<bool> IsInSyncAsync(IAdminClient admin)
     {
         try
         {
-            var metadata = admin.GetMetadata(ResponsePatience);
+            var metadata = admin.GetMetadata(RequestTimeout);
             return metadata.Brokers.Count == Size
                 && metadata
                     .Topics.SelectMany(topic => topic.Partitions)
-                    .All(partition => partition.Leader > 0 && partition.InSyncReplicas.Length == partition.Replicas.Length);
+                    .All(partition => partition.Leader > 0 && partition.InSyncReplicas.Length == partition.Replicas.Length)
+                && await Quorum.IsCompleteAsync(this);
         }
-        catch (KafkaException)
+        catch (Exception e) when (e is KafkaException or IOException or TimeoutException)
         {
             // The node that was asked is stopping or starting.
             return false;

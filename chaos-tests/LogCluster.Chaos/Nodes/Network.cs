@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Nodes;
 

@@ -1,6 +1,4 @@
-using System.Diagnostics;
 using LogCluster.Chaos.Histories;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Chaos.Nodes;
 
@@ -9,17 +7,15 @@ internal sealed class Node : IAsyncDisposable
 {
     public const int Port = 9292;
     private const int ControllerPort = 9293;
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(90);
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(60);
 
     private readonly Product _product;
     private readonly string _directory;
     private readonly string[] _settings;
     private readonly HistoryWriter _history;
     private readonly StreamWriter _log;
-    private Process? _process;
-    private volatile Process? _mayEnd;
-    private volatile Process? _mustStop;
+    private NodeProcess? _process;
+    private volatile NodeProcess? _mayEnd;
+    private volatile NodeProcess? _mustStop;
 
     /// <param name="directory">For its output, its configuration, and the first log directory, which also has the metadata log.</param>
     /// <param name="secondDirectory">Another log directory, or null.</param>
@@ -76,45 +72,29 @@ internal sealed class Node : IAsyncDisposable
     }
 
     /// <summary>Completes when the node is ready, which needs a majority of the controllers.</summary>
-    public async Task StartAsync()
+    public Task StartAsync()
     {
-        var command = Prepare(_product.Serve(_directory, _settings));
-        var ready = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var process = Process.Start(
-            new ProcessStartInfo(command[0], command[1..])
-            {
-                UseShellExecute = false,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            }
-        )!;
-        process.OutputDataReceived += (_, line) => Log(process, line.Data, ready);
-        process.ErrorDataReceived += (_, line) => Log(process, line.Data, ready);
-        process.BeginOutputReadLine();
-        process.BeginErrorReadLine();
+        NodeProcess? process = null;
+        process = new NodeProcess(Prepare(_product.Serve(_directory, _settings)), line => Log(process, line));
         _process = process;
-        var ended = WatchAsync(process);
-        if (await Task.WhenAny(ready.Task, ended, Task.Delay(StartPatience)) != ready.Task)
-            throw new TimeoutException($"{this} did not become ready");
+        _ = WatchAsync(process);
+        return process.ReadyAsync();
     }
 
-    private void Log(Process process, string? line, TaskCompletionSource ready)
+    /// <param name="process">Null for a line that comes while the process is being created.</param>
+    private void Log(NodeProcess? process, string line)
     {
-        if (line is null)
-            return;
         lock (_log)
             _log.WriteLine(line);
-        if (line.Contains(_product.ReadyText, StringComparison.Ordinal))
-            ready.TrySetResult();
-        else if (line.Contains("Unexpected failure", StringComparison.Ordinal) && _mayEnd != process)
+        if (line.Contains("Unexpected failure", StringComparison.Ordinal) && (process is null || _mayEnd != process))
             _history.Add(new FailureReported(Id, HistoryWriter.NowMs, line));
     }
 
-    private async Task WatchAsync(Process process)
+    private async Task WatchAsync(NodeProcess process)
     {
-        await process.WaitForExitAsync();
-        if (_mayEnd != process && !(_mustStop == process && process.ExitCode == _product.StopExitCode))
-            _history.Add(new NodeEnded(Id, HistoryWriter.NowMs, process.ExitCode));
+        var exitCode = await process.Ended;
+        if (_mayEnd != process && !(_mustStop == process && exitCode == _product.StopExitCode))
+            _history.Add(new NodeEnded(Id, HistoryWriter.NowMs, exitCode));
     }
 
     /// <summary>The directories of its replicas of a topic's partitions.</summary>
@@ -145,11 +125,8 @@ internal sealed class Node : IAsyncDisposable
 
     private async Task EndAsync(int signal)
     {
-        if (_process is not { HasExited: false } process)
-            return;
-        Signals.Send(process.Id, signal);
-        using var patience = new CancellationTokenSource(StopPatience);
-        await process.WaitForExitAsync(patience.Token);
+        if (_process is { HasEnded: false } process)
+            await process.StopAsync(signal).WaitAsync(Wait.Patience);
     }
 
     public async ValueTask DisposeAsync()

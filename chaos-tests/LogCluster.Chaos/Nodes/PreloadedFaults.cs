@@ -22,7 +22,7 @@ internal sealed partial class PreloadedFaults
     }
 
     /// <summary>The library, which chaos-tests/run builds.</summary>
-    public static string Library { get; } = Path.Combine(Interop.Processes.Repository.Root, "artifacts/chaos/preload.so");
+    public static string Library { get; } = Path.Combine(Repository.Root, "artifacts/chaos/preload.so");
 
     /// <summary>Variables for the process of the node.</summary>
     public string[] Environment => [$"LD_PRELOAD={Library}", $"CHAOS_SWITCHES={_path}"];

@@ -1,15 +1,9 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Chaos.Nodes;
 
 /// <summary>A program whose nodes are tested. Settings have the same names in all of them.</summary>
-internal abstract class Product(string name, string readyText, int stopExitCode)
+internal abstract class Product(string name, int stopExitCode)
 {
     public string Name { get; } = name;
-
-    /// <summary>A node prints it when it is ready.</summary>
-    public string ReadyText { get; } = readyText;
 
     /// <summary>The exit code after SIGTERM.</summary>
     public int StopExitCode { get; } = stopExitCode;
@@ -21,20 +15,18 @@ internal abstract class Product(string name, string readyText, int stopExitCode)
     public abstract string[] Serve(string directory, string[] settings);
 }
 
-internal sealed class OwnProduct() : Product("LogCluster", " is ready on ", stopExitCode: 0)
+internal sealed class OwnProduct() : Product("LogCluster", stopExitCode: 0)
 {
     private static readonly string Executable = Environment.GetEnvironmentVariable("CHAOS_SERVER") ?? Executables.Server;
 
     public override string[] Format(string directory, string[] settings, string[] options) =>
-        [Executables.Server, "format", .. options, .. Set(settings)];
+        [Executables.Server, "format", .. options, .. NodeProcess.Set(settings)];
 
-    public override string[] Serve(string directory, string[] settings) => [Executable, .. Set(settings)];
-
-    private static IEnumerable<string> Set(string[] settings) => settings.SelectMany(setting => new[] { "--set", setting });
+    public override string[] Serve(string directory, string[] settings) => [Executable, .. NodeProcess.Set(settings)];
 }
 
 /// <summary>Apache Kafka, with a small heap.</summary>
-internal sealed class KafkaProduct() : Product("Apache Kafka", "Kafka Server started", stopExitCode: 143)
+internal sealed class KafkaProduct() : Product("Apache Kafka", stopExitCode: 143)
 {
     public override string[] Format(string directory, string[] settings, string[] options) =>
         KafkaTools.NodeCommand("storage", ["format", "-c", WriteProperties(directory, settings), .. options]);

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Drivers;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 
@@ -21,14 +20,8 @@ internal static class Quorum
         where TResponse : IMessage<TResponse>
     {
         var address = new PeerAddress(cluster.Nodes[0].Address, Node.Port);
-        using var client = await BrokerClient.ConnectAsync(
-            cluster.Dialer,
-            address,
-            "administrator",
-            TimeProvider.System,
-            StockClient.Patience
-        );
-        using var response = await client.SendAsync(request, version, StockClient.Patience);
+        using var client = await BrokerClient.ConnectAsync(cluster.Dialer, address, "administrator", TimeProvider.System, Wait.Patience);
+        using var response = await client.SendAsync(request, version, Wait.Patience);
         return response.Body;
     }
 

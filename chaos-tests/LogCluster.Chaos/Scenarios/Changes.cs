@@ -1,7 +1,6 @@
 using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Faults;
 using LogCluster.Chaos.Nodes;
-using LogCluster.Interop.Queues;
 
 namespace LogCluster.Chaos.Scenarios;
 

@@ -5,9 +5,6 @@ using Confluent.Kafka;
 using LogCluster.Chaos.Clients;
 using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 using Node = LogCluster.Chaos.Nodes.Node;
 
 namespace LogCluster.Chaos.Scenarios;
@@ -16,15 +13,14 @@ namespace LogCluster.Chaos.Scenarios;
 internal static class FinalState
 {
     private const int ChecksumLength = 12;
-    private static readonly TimeSpan RecordPatience = TimeSpan.FromSeconds(20);
-    private static readonly TimeSpan ReplicaPatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CatchUpMax = TimeSpan.FromSeconds(10);
 
     public static void Read(Cluster cluster, HistoryWriter history)
     {
         using var consumer = StockClient.Consumer(cluster.Bootstrap, Workload.Ordered, reportsEnds: true);
         var left = Workload.All.ToDictionary(
             partition => partition,
-            partition => consumer.QueryWatermarkOffsets(partition, StockClient.Patience).High
+            partition => consumer.QueryWatermarkOffsets(partition, Wait.Patience).High
         );
         // The last record of a transaction is a marker, which consumers do not get.
         foreach (var (partition, end) in left.Where(partition => partition.Key.Topic != Workload.Copied))
@@ -33,7 +29,7 @@ internal static class FinalState
             left.Remove(empty.Key);
         consumer.Assign(left.Keys.Select(partition => new TopicPartitionOffset(partition, Offset.Beginning)));
         // If no record comes, the checker notices that a log ends too early.
-        while (left.Count > 0 && consumer.Consume(RecordPatience) is { } read)
+        while (left.Count > 0 && consumer.Consume(Wait.Patience) is { } read)
         {
             if (read.IsPartitionEOF)
                 left.Remove(read.TopicPartition);
@@ -53,14 +49,15 @@ internal static class FinalState
         var clock = Stopwatch.StartNew();
         foreach (var partition in Workload.All.Where(partition => partition.Topic != Workload.Compacted))
         {
-            List<ReplicaContent> replicas;
-            for (; ; await Task.Delay(100))
-            {
-                replicas = [.. cluster.Nodes.Select(node => ContentOf(node, partition)).OfType<ReplicaContent>()];
-                if (replicas.DistinctBy(replica => replica.Checksum).Count() <= 1 || clock.Elapsed > ReplicaPatience)
-                    break;
-            }
-
+            List<ReplicaContent> replicas = [];
+            await Wait.IsReachedAsync(
+                () =>
+                {
+                    replicas = [.. cluster.Nodes.Select(node => ContentOf(node, partition)).OfType<ReplicaContent>()];
+                    return Task.FromResult(replicas.DistinctBy(replica => replica.Checksum).Count() <= 1);
+                },
+                CatchUpMax - clock.Elapsed
+            );
             replicas.ForEach(history.Add);
         }
     }

@@ -12,7 +12,7 @@ internal static class TrialRun
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(60);
 
     /// <summary>Beyond the limit, so that the history says how long it took.</summary>
-    private static readonly TimeSpan ConvergencePatience = 1.5 * ConvergenceMax;
+    private static readonly TimeSpan ConvergenceWatch = 1.5 * ConvergenceMax;
 
     /// <summary>Everything is kept in <paramref name="directory"/>. Returns the path of the history.</summary>
     public static async Task<string> RunAsync(Scenario scenario, Product product, Network network, int seed, string directory)
@@ -68,10 +68,10 @@ internal static class TrialRun
         await using var queue = product is OwnProduct ? await QueueClients.StartAsync(cluster.Bootstrap) : null;
         await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(cluster.Bootstrap, history) : null;
         using var plan = scenario.Plan(cluster, random).GetEnumerator();
-        while (await cluster.BecomesInSyncAsync(ConvergencePatience))
+        while (await cluster.BecomesInSyncAsync(ConvergenceWatch))
         {
             history.Add(new ReplicasInSync(HistoryWriter.NowMs));
-            await Task.Delay(random.Seconds(1, 2));
+            await RealTime.PassAsync(random.Seconds(1, 2));
             if (!plan.MoveNext())
                 break;
             await plan.Current.InjectAsync(history);

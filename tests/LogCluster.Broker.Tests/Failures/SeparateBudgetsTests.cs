@@ -81,7 +81,7 @@ public sealed class SeparateBudgetsTests
         while (true)
         {
             var call = DescribeAsync(cluster);
-            if (await Task.WhenAny(call, Task.Delay(TimeSpan.FromMilliseconds(500))) != call)
+            if (await Task.WhenAny(call, RealTime.PassAsync(TimeSpan.FromMilliseconds(500))) != call)
                 return call;
             await call;
         }

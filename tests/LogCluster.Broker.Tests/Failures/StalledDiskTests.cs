@@ -8,8 +8,6 @@ namespace LogCluster.Broker.Tests.Failures;
 /// <summary>A disk that neither fails nor answers. These tests need real threads, because the calls block.</summary>
 public sealed class StalledDiskTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     private static readonly (string Key, string Value) Limit = ("log.dir.failure.timeout.ms", "500");
 
     [Theory]
@@ -31,21 +29,23 @@ public sealed class StalledDiskTests
         create.Topics[0].ReplicationFactor = -1;
         create.Topics[0].Assignments = [new() { PartitionIndex = 0, BrokerIds = [node, other] }];
         Assert.Equal(ErrorCode.None, (await connection.CallAsync(create, CreateTopicsVersion)).Topics[0].ErrorCode);
-        await UntilAsync(async () => (await connection.ProduceAsync("t", Batches.Of("a"))).ErrorCode == ErrorCode.None);
+        await Wait.UntilAsync(async () => (await connection.ProduceAsync("t", Batches.Of("a"))).ErrorCode == ErrorCode.None);
         try
         {
             cluster.Disk(node).Faults.Writing = path => Stall(path.Contains(stalledPaths, StringComparison.Ordinal), answers);
             await connection.SendAsync(Produce(12, "t", Uuid.Zero, Batches.Of("b")), version: 12);
-            await UntilAsync(async () => await DescribeAsync(cluster, other) is { IsrNodes.Count: 1 } found && found.LeaderId == other);
+            await Wait.UntilAsync(async () =>
+                await DescribeAsync(cluster, other) is { IsrNodes.Count: 1 } found && found.LeaderId == other
+            );
             Assert.Contains(cluster.Node(node).ReasonsNotReady, reason => reason.Contains("has not answered", StringComparison.Ordinal));
-            Assert.Null(await connection.ReceiveRawAsync().WaitAsync(Patience));
+            Assert.Null(await connection.ReceiveRawAsync().WaitAsync(Wait.Patience));
         }
         finally
         {
             answers.Set();
         }
 
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             await DescribeAsync(cluster, other) is { IsrNodes.Count: 2 } && cluster.Node(node).ReasonsNotReady.Count == 0
         );
     }
@@ -59,7 +59,7 @@ public sealed class StalledDiskTests
         var stop = cluster.DisposeAsync();
         try
         {
-            var stuck = await Assert.ThrowsAsync<IOException>(() => cluster.Node(1).StopStuck.WaitAsync(Patience));
+            var stuck = await Assert.ThrowsAsync<IOException>(() => cluster.Node(1).StopStuck.WaitAsync(Wait.Patience));
             Assert.Contains("The disk of /data has not answered", stuck.Message, StringComparison.Ordinal);
         }
         finally
@@ -80,12 +80,5 @@ public sealed class StalledDiskTests
         using var connection = await cluster.ConnectAsync(asked);
         var request = new MetadataRequest { Topics = [new() { Name = "t" }], AllowAutoTopicCreation = false };
         return (await connection.CallAsync(request, version: 12)).Topics[0].Partitions.FirstOrDefault();
-    }
-
-    private static async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        using var patience = new CancellationTokenSource(Patience);
-        while (!await condition())
-            await Task.Delay(TimeSpan.FromMilliseconds(50), patience.Token);
     }
 }

@@ -97,7 +97,7 @@ public sealed class TopicStressTests
             },
             version: 1
         );
-        await Task.Delay(random.Next(100));
+        await RealTime.PassAsync(random.Next(100));
     }
 
     private static async Task ProduceAsync(TestConnection connection, Random random) =>
@@ -159,12 +159,13 @@ public sealed class TopicStressTests
     private async Task<TestConnection> ConnectToLeaderAsync()
     {
         using var any = await _cluster.ConnectAsync(1);
-        while (true)
-        {
-            var topic = (await any.CallAsync(new MetadataRequest { Topics = [new() { Name = Kept }] }, version: 12)).Topics[0];
-            if (topic.Partitions.Find(partition => partition.PartitionIndex == 0) is { LeaderId: > 0 } found)
-                return await _cluster.ConnectAsync(found.LeaderId);
-            await Task.Delay(10);
-        }
+        var metadata = await Wait.ForAsync(
+            () => any.CallAsync(new MetadataRequest { Topics = [new() { Name = Kept }] }, version: 12),
+            response => LeaderIn(response) > 0
+        );
+        return await _cluster.ConnectAsync(LeaderIn(metadata));
+
+        static int LeaderIn(MetadataResponse response) =>
+            response.Topics[0].Partitions.Find(partition => partition.PartitionIndex == 0)?.LeaderId ?? -1;
     }
 }

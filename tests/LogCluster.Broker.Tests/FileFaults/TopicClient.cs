@@ -7,7 +7,7 @@ namespace LogCluster.Broker.Tests.FileFaults;
 /// <summary>A client of one topic with one partition that looks for its leader and gives up after a while.</summary>
 internal sealed class TopicClient(TestCluster cluster, string topic)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan OutageMax = TimeSpan.FromSeconds(15);
 
     /// <summary>No log here has more records.</summary>
     private const long LogEndMax = 40;
@@ -83,7 +83,7 @@ internal sealed class TopicClient(TestCluster cluster, string topic)
                 // The node asked is gone, or closed the connection.
             }
 
-            if (cluster.ClientTime.GetElapsedTime(started) > Patience)
+            if (cluster.ClientTime.GetElapsedTime(started) > OutageMax)
                 return result;
             await cluster.Delay(Pause);
         }

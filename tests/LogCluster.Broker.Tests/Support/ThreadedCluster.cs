@@ -14,8 +14,6 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     public const int BrokerPort = 38_092;
     public const int ControllerPort = 38_093;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     /// <summary>Each node has a loopback address of its own, where these ports are free.</summary>
     private readonly string _network = $"127.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(255)}";
     private readonly TcpNetwork _tcp = new(new TcpNetworkOptions());
@@ -33,7 +31,7 @@ internal sealed class ThreadedCluster : IAsyncDisposable
         var voters = string.Join(',', Enumerable.Range(1, count).Select(id => $"{id}@{cluster.HostOf(id)}:{ControllerPort}"));
         for (var id = 1; id <= count; id++)
             cluster.Add(id, voters, config);
-        await Task.WhenAll(cluster._nodes.Select(node => Task.Run(() => node.StartAsync("/")))).WaitAsync(Patience);
+        await Task.WhenAll(cluster._nodes.Select(node => Task.Run(() => node.StartAsync("/")))).WaitAsync(Wait.Patience);
         return cluster;
     }
 
@@ -59,5 +57,5 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) =>
         new(await _tcp.ConnectAsync(new PeerAddress(HostOf(id), port), CancellationToken.None));
 
-    public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(node => Task.Run(node.StopAsync))).WaitAsync(Patience);
+    public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(node => Task.Run(node.StopAsync))).WaitAsync(Wait.Patience);
 }

@@ -1,9 +1,5 @@
 using System.Text.RegularExpressions;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Kubernetes;
-using LogCluster.Interop.Processes;
-using LogCluster.Server.Tests;
 
 namespace LogCluster.Cli.Tests.Documents;
 
@@ -54,7 +50,7 @@ public sealed partial class PageCommandsTests : IDisposable
     [Fact]
     public async Task The_commands_of_clients_work()
     {
-        var http = $"127.0.0.1:{BrokerProcess.FreePort()}";
+        var http = $"127.0.0.1:{Ports.Free()}";
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener={http}");
         _directory.Write("server.properties", "log.dirs=./data\n");
         var logctl = new Logctl(broker.Bootstrap)

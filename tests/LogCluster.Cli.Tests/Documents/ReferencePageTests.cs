@@ -1,5 +1,4 @@
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Server.Tests.Documents;
 
 namespace LogCluster.Cli.Tests.Documents;
 

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Documents;
 

@@ -1,6 +1,5 @@
 using System.Net;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
@@ -11,7 +10,7 @@ public sealed class AclsTests
     [Fact]
     public async Task A_rule_hides_a_topic_and_a_group_from_commands_and_pages()
     {
-        var address = $"127.0.0.1:{BrokerProcess.FreePort()}";
+        var address = $"127.0.0.1:{Ports.Free()}";
         await using var broker = await BrokerProcess.StartAsync(
             $"authorizer.class.name={AccessPolicy.ClassName}",
             "allow.everyone.if.no.acl.found=true",

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -60,7 +59,7 @@ public sealed class BacklogTests
         var worker = logctl.LinesAsync("consume jobs --share-group workers --follow --count 2");
         await logctl.UntilAsync("1", "offsets lag workers", "committed");
         await logctl.LinesAsync("groups hold workers");
-        await Task.Delay(TimeSpan.FromSeconds(2));
+        await logctl.UntilAsync("[]", "groups describe workers --members", "partitions");
         await logctl.LinesAsync("produce jobs", "b\nc\nd");
         await logctl.LinesAsync("offsets reset workers --all-topics --to 2 --execute");
         await logctl.LinesAsync("offsets reset workers --all-topics --to 3 --execute");

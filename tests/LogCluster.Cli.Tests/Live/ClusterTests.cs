@@ -1,5 +1,4 @@
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -87,7 +86,7 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         for (var i = 0; i < 3; i++)
             Assert.Contains("clusterId", await watching.StandardOutput.ReadLineAsync(limit.Token), StringComparison.Ordinal);
-        Interop.Processes.Signals.Send(watching.Id, 2);
+        Signals.Send(watching.Id, 2);
         await watching.WaitForExitAsync(limit.Token);
         Assert.Equal(0, watching.ExitCode);
     }
@@ -133,8 +132,7 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         );
         (await logctl.RunAsync($"partitions move orders --log-dir 1:{target} --execute")).Succeeded();
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(60));
-        while (!Directory.Exists(Path.Combine(target, "orders-0")))
-            await Task.Delay(50, limit.Token);
+        await Wait.UntilAsync(() => Directory.Exists(Path.Combine(target, "orders-0")));
         Assert.Equal(target, await DirectoryAsync("orders-0"));
         (await logctl.RunAsync($"config alter broker/1 --set cordoned.log.dirs={target}")).Succeeded();
         Assert.Contains("cordoned", (await logctl.RunAsync("cluster logdirs")).Succeeded().Output, StringComparison.Ordinal);
@@ -170,7 +168,7 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
             await watching.StandardOutput.ReadLineAsync(limit.Token),
             StringComparison.Ordinal
         );
-        Interop.Processes.Signals.Send(watching.Id, 2);
+        Signals.Send(watching.Id, 2);
         await watching.WaitForExitAsync(limit.Token);
     }
 

@@ -4,7 +4,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -14,7 +13,7 @@ public sealed class DebugBundleTests
     public async Task A_bundle_has_what_the_nodes_say_and_a_list_of_what_is_missing()
     {
         await using var node = await BrokerProcess.StartAsync(
-            $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}",
+            $"logcluster.http.listener=127.0.0.1:{Ports.Free()}",
             "ssl.key.password=do-not-tell"
         );
         var logctl = new Logctl(node.Bootstrap);
@@ -63,7 +62,7 @@ public sealed class DebugBundleTests
     [Fact]
     public async Task A_controller_without_a_broker_is_in_the_bundle_and_a_node_without_HTTP_is_missing()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         string[] shared =
         [
             "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
@@ -75,7 +74,7 @@ public sealed class DebugBundleTests
             "node.id=9",
             "process.roles=controller",
             $"listeners=CONTROLLER://127.0.0.1:{port}",
-            $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}",
+            $"logcluster.http.listener=127.0.0.1:{Ports.Free()}",
         ]);
         _ = controller.Launch();
         await using var broker = await BrokerProcess.StartAsync([.. shared, "node.id=1", "process.roles=broker"]);
@@ -96,11 +95,7 @@ public sealed class DebugBundleTests
     [Fact]
     public async Task What_another_node_responds_on_a_loopback_address_is_not_taken_for_this_one()
     {
-        var (own, others, proxy) = (
-            $"127.0.0.1:{BrokerProcess.FreePort()}",
-            $"127.0.0.1:{BrokerProcess.FreePort()}",
-            BrokerProcess.FreePort()
-        );
+        var (own, others, proxy) = ($"127.0.0.1:{Ports.Free()}", $"127.0.0.1:{Ports.Free()}", Ports.Free());
         await using var local = await BrokerProcess.StartAsync("node.id=2", $"logcluster.http.listener={others}");
         await using var remote = await BrokerProcess.StartAsync(
             $"logcluster.http.listener={own}",

@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -38,7 +37,7 @@ public sealed class DrainTests
             for (; !drained.IsCancellationRequested; written++)
             {
                 await producer.StandardInput.WriteLineAsync($"{written}");
-                await Task.Delay(1);
+                await RealTime.PassAsync(1);
             }
         });
         (await logctl.RunAsync("cluster drain 3- --execute --throttle 50MB --wait")).Succeeded();
@@ -210,7 +209,7 @@ public sealed class DrainTests
 
         await using var late = BrokerProcess.Create();
         var waiting = new Logctl(late.Bootstrap).RunAsync("cluster drain 3- --execute --if-running");
-        await Task.Delay(TimeSpan.FromSeconds(1));
+        await RealTime.PassAsync(TimeSpan.FromSeconds(1));
         await late.StartAgainAsync();
         Assert.Contains("The cluster has no such nodes.", (await waiting).Succeeded().Errors, StringComparison.Ordinal);
     }

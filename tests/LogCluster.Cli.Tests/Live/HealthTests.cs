@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 

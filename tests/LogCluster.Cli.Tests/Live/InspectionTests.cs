@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -87,7 +86,7 @@ public sealed class InspectionTests(LiveBroker live) : IClassFixture<LiveBroker>
         await logctl.LinesAsync("offsets commit billing --offset orders:0=1 --execute");
         await logctl.LinesAsync("offsets reset billing --all-topics --shift 1 --execute");
         await logctl.LinesAsync("groups delete billing --execute");
-        await Task.Delay(200);
+        await RealTime.PassAsync(200);
         await logctl.LinesAsync("offsets commit roller --offset orders:0=0 --execute");
         await logctl.UntilAsync("reset 1 2; deletion 2 ", "offsets history billing", "event", "from", "to");
         foreach (

@@ -3,7 +3,6 @@ using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 using LogCluster.Networking;
 using LogCluster.Rules;
 
@@ -14,7 +13,7 @@ public sealed class LagTests
     [Fact]
     public async Task Logctl_the_page_and_the_metric_agree_also_after_records_were_deleted()
     {
-        var listener = $"127.0.0.1:{BrokerProcess.FreePort()}";
+        var listener = $"127.0.0.1:{Ports.Free()}";
         await using var node = await BrokerProcess.StartAsync($"logcluster.http.listener={listener}", "offsets.topic.num.partitions=1");
         using var http = new HttpClient { BaseAddress = new Uri($"http://{listener}") };
         var logctl = new Logctl(node.Bootstrap);

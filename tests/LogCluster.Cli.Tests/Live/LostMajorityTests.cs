@@ -1,14 +1,10 @@
-using System.Diagnostics;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
 /// <summary>What docs/troubleshooting.md says for the case that most controllers are lost for good.</summary>
 public sealed class LostMajorityTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     [Fact]
     public async Task One_controller_continues_the_cluster_and_the_others_follow_it()
     {
@@ -42,12 +38,10 @@ public sealed class LostMajorityTests
         Assert.Equal(["a", "b", "c"], (await logctl.RunAsync("consume orders")).Succeeded().Lines.Order());
 
         // They become voters one after the other, when they have the metadata.
-        var voters = 0;
-        for (var clock = Stopwatch.StartNew(); voters < 3 && clock.Elapsed < Patience; await Task.Delay(TimeSpan.FromMilliseconds(500)))
-            voters = (await logctl.RunAsync("quorum describe -o jsonl"))
-                .Succeeded()
-                .Objects.Count(replica => replica.GetProperty("role").GetString() is "leader" or "voter");
-        Assert.Equal(3, voters);
+        await Wait.ForAsync(
+            () => logctl.RunAsync("quorum describe -o jsonl"),
+            quorum => quorum.Succeeded().Objects.Count(replica => replica.GetProperty("role").GetString() is "leader" or "voter") == 3
+        );
     }
 
     [Fact]
@@ -78,13 +72,7 @@ public sealed class LostMajorityTests
         Assert.Contains("could not be checked: no leader for 1 of 1", health["transactions"], StringComparison.Ordinal);
 
         // Right after its start, the controller may not know yet where the logs end.
-        var election = await logctl.RunAsync($"{GoOn} -o jsonl");
-        for (var clock = Stopwatch.StartNew(); AsksToTryAgain(election) && clock.Elapsed < Patience; )
-        {
-            await Task.Delay(TimeSpan.FromMilliseconds(500));
-            election = await logctl.RunAsync($"{GoOn} -o jsonl");
-        }
-
+        var election = await Wait.ForAsync(() => logctl.RunAsync($"{GoOn} -o jsonl"), result => !AsksToTryAgain(result));
         var elected = election.Succeeded().Objects;
         Assert.Equal(["elected", "elected", "elected"], elected.Select(row => row.GetProperty("result").GetString()));
     }

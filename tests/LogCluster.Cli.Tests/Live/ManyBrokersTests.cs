@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -175,7 +174,7 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         (await logctl.RunAsync("topics create typed --assignment 1:2:3")).Succeeded();
         using var typing = logctl.Start("produce typed");
         var typed = TypeAsync(typing);
-        await Task.Delay(TypingPause * 20);
+        await Wait.ForAsync(() => logctl.LinesAsync("consume typed"), lines => lines.Length > 0);
 
         // Every command connects to the first node of the list first.
         await cluster.Nodes[0].KillAsync();
@@ -211,7 +210,7 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
             {
                 await typing.StandardInput.WriteAsync($"{i}\n");
                 await typing.StandardInput.FlushAsync();
-                await Task.Delay(TypingPause);
+                await RealTime.PassAsync(TypingPause);
             }
 
             typing.StandardInput.Close();

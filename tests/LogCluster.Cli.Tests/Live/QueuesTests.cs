@@ -52,8 +52,10 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.UntilAsync("3 0 2 1", "groups describe s", "available", "acquired", "waiting", "dead");
         await Logctl.LinesAsync("config alter group/s --set errors.deadletterqueue.topic.name=dlq.s");
         Assert.Equal(["4", "5", "6"], await Logctl.LinesAsync("consume s --share-group s --ack reject"));
-        await Task.Delay(TimeSpan.FromSeconds(2));
-        Assert.Contains("dlq.s does not exist", (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
+        await Wait.ForAsync(
+            () => Logctl.RunAsync("health"),
+            health => health.Output.Contains("dlq.s does not exist", StringComparison.Ordinal)
+        );
         Assert.Contains(
             "group/s --unset share.retry.backoff.ms",
             (await Logctl.RunAsync("migrate check")).EndedWith(1).Output,

@@ -1,6 +1,5 @@
 using System.Text;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 

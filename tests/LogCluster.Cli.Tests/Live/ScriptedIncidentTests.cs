@@ -1,9 +1,6 @@
-using System.Diagnostics;
 using System.Globalization;
 using Confluent.Kafka;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -17,11 +14,9 @@ public sealed class ScriptedIncidentTests
     /// <summary>The node whose second log directory is a small disk.</summary>
     private const int Small = 2;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private static readonly HttpClient Http = new();
 
-    private readonly int[] _ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
+    private readonly int[] _ports = [Ports.Free(), Ports.Free(), Ports.Free()];
 
     [Fact]
     public async Task Logs_metrics_and_health_agree_on_each_fault()
@@ -65,7 +60,7 @@ public sealed class ScriptedIncidentTests
         };
         using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Subscribe("orders");
-        consumer.Commit(consumer.Consume(Patience));
+        consumer.Commit(consumer.Consume(Wait.Patience));
         await logctl.UntilAsync("Stuck", "groups diagnose billing", "verdict");
         Assert.Contains("billing is stuck at offset 1 of orders-", (await logctl.RunAsync("health")).Output, StringComparison.Ordinal);
         await UntilSumAsync("logcluster_group_lag_records{group=\"billing\"}", sum => sum is > 0 and < Partitions * 2, 1, 2, 3);
@@ -131,28 +126,16 @@ public sealed class ScriptedIncidentTests
         return check.GetProperty("details").ToString();
     }
 
-    private static async Task UntilLoggedAsync(BrokerCluster cluster, params string[] parts)
-    {
-        for (
-            var clock = Stopwatch.StartNew();
-            !cluster.Nodes.SelectMany(node => node.Lines).Any(line => parts.All(part => line.Contains(part, StringComparison.Ordinal)));
-
-        )
-        {
-            Assert.True(
-                clock.Elapsed < Patience,
-                $"no line has: {string.Join(" … ", parts)}\n{string.Join('\n', cluster.Nodes.SelectMany(node => node.Lines))}"
-            );
-            await Task.Delay(100);
-        }
-    }
+    private static Task UntilLoggedAsync(BrokerCluster cluster, params string[] parts) =>
+        Wait.UntilAsync(
+            () => cluster.Nodes.SelectMany(node => node.Lines).Any(line => parts.All(line.Contains)),
+            () => string.Join('\n', cluster.Nodes.SelectMany(node => node.Lines)),
+            goal: string.Join(" … ", parts)
+        );
 
     /// <summary>Each node learns of a change at its own time.</summary>
-    private async Task UntilSumAsync(string series, Func<double, bool> isExpected, params int[] nodes)
-    {
-        for (var clock = Stopwatch.StartNew(); await SumAsync(series, nodes) is var sum && !isExpected(sum); await Task.Delay(100))
-            Assert.True(clock.Elapsed < Patience, $"{series} is {sum}");
-    }
+    private Task UntilSumAsync(string series, Func<double, bool> isExpected, params int[] nodes) =>
+        Wait.ForAsync(() => SumAsync(series, nodes), isExpected, goal: series);
 
     /// <summary>The sum of a series on these nodes; a node without it counts as 0.</summary>
     private async Task<double> SumAsync(string series, params int[] nodes)

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using Confluent.Kafka;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -10,7 +9,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
 {
     private readonly TemporaryDirectory _directory = new();
     private readonly List<BrokerProcess> _nodes = [];
-    private readonly int _port = BrokerProcess.FreePort();
+    private readonly int _port = Ports.Free();
 
     private string Address => $"127.0.36.1:{_port}";
 
@@ -54,7 +53,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
         using var quiet = await TenantAsync("quiet", "--produce 1GB");
         await Task.WhenAll(quiet.ProduceAsync("quiet.t", new()), AsAdminAsync("topics create noisy.t"));
         var held = WriteAsync(noisy, "noisy.t", megabytes: 6);
-        await Task.Delay(TimeSpan.FromSeconds(1));
+        await RealTime.PassAsync(TimeSpan.FromSeconds(1));
         await WriteAsync(quiet, "quiet.t", megabytes: 20);
         Assert.False(held.IsCompleted);
         Assert.InRange(await held, 0.6, 1.3);

@@ -1,5 +1,4 @@
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -26,8 +25,7 @@ public sealed class StopTests
 
         await cluster.Nodes[2].KillAsync();
         // The killed node may have been the active controller.
-        for (var i = 0; (await logctl.RunAsync("quorum describe")).ExitCode != 0 && i < 10; i++)
-            await Task.Delay(100);
+        await Wait.ForAsync(() => logctl.RunAsync("quorum describe"), quorum => quorum.ExitCode == 0);
         Assert.Contains(
             "too few in-sync replicas: orders-0",
             (await logctl.RunAsync("health --before-stop 2")).EndedWith(1).Output,

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -219,15 +217,14 @@ public sealed class SurvivingNode : IAsyncLifetime
         );
         await Typing.StandardInput.WriteAsync("a\nb\nc\n");
         await Typing.StandardInput.FlushAsync();
-        for (var i = 0; (await Logctl.RunAsync("consume orders")).Succeeded().Lines.Length < 3; i++)
-            Assert.True(i < 60, "the records do not arrive");
+        await Wait.ForAsync(() => Logctl.LinesAsync("consume orders"), lines => lines.Length == 3);
         var groups = (await Logctl.RunAsync("groups list -o jsonl"))
             .Succeeded()
             .Objects.ToLookup(group => group.GetProperty("coordinator").GetInt32() == 1, group => group.GetProperty("group").GetString()!);
         (KeptGroup, LostGroup) = (groups[true].First(), groups[false].First());
         (await Logctl.RunAsync($"offsets reset {LostGroup} --all-topics --to 2 --execute")).Succeeded();
-        // The followers learn with their next fetch that the offset is committed.
-        await Task.Delay(1000);
+        // The followers learn with their next fetch that the offset is committed, so a second commit proves that they know of the first.
+        (await Logctl.RunAsync($"offsets commit {LostGroup} --offset orders:0=2 --execute")).Succeeded();
         // Together, so that the controllers have no time to fence one of them.
         await Task.WhenAll(_cluster.Nodes[1].KillAsync(), _cluster.Nodes[2].KillAsync());
     }

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -85,12 +83,11 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
         (await logctl.RunAsync("topics create orders")).Succeeded();
         using var transaction = new OpenTransaction(node.Bootstrap, "copier", "orders", "copiers", timeoutMs: 1_000);
         (await logctl.RunAsync("health --disk-full 100")).Succeeded();
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < TimeSpan.FromSeconds(61); )
-            await Task.Delay(TimeSpan.FromSeconds(1));
-        Assert.Contains(
-            "copier has been open for",
-            (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output,
-            StringComparison.Ordinal
+        var health = await Wait.ForAsync(
+            () => logctl.RunAsync("health --disk-full 100"),
+            result => result.ExitCode != 0,
+            Wait.LongPatience
         );
+        Assert.Contains("copier has been open for", health.EndedWith(1).Output, StringComparison.Ordinal);
     }
 }

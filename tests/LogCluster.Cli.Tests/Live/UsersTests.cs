@@ -1,7 +1,5 @@
 using System.Text;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
@@ -80,7 +78,7 @@ public sealed class UsersTests
             .. Authorizer,
             .. settings,
             $"delegation.token.secret.key={Secret}",
-            $"logcluster.http.listener=127.0.0.1:{BrokerProcess.FreePort()}",
+            $"logcluster.http.listener=127.0.0.1:{Ports.Free()}",
         ]);
         using var directory = new TemporaryDirectory();
         var (logctl, bundle) = (new Logctl(node.Bootstrap), Path.Combine(directory.Path, "bundle.tar.gz"));

@@ -1,17 +1,10 @@
-using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Cli.Tests.Support;
 
 /// <summary>A single Apache Kafka node for the tests of a class, if Kafka is installed. Disposing kills it.</summary>
-public sealed class KafkaNode : IAsyncLifetime
+public sealed class KafkaNode : IAsyncLifetime, IDisposable
 {
-    private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(3);
-
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-kafka-").FullName;
-    private Process? _process;
+    private NodeProcess? _process;
     private int _names;
 
     internal Logctl Logctl { get; private set; } = new();
@@ -24,7 +17,8 @@ public sealed class KafkaNode : IAsyncLifetime
     {
         if (KafkaTools.Missing is not null)
             return;
-        var (client, controller) = (FreePort(), FreePort());
+        var client = Ports.Free();
+        var controller = Ports.Free();
         var properties = Path.Combine(_directory, "server.properties");
         await File.WriteAllTextAsync(
             properties,
@@ -46,37 +40,17 @@ public sealed class KafkaNode : IAsyncLifetime
             """
         );
         await KafkaTools.Run("storage", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAg", "-c", properties).RunAsync();
-        _process = Process.Start(KafkaTools.Server(properties))!;
-        var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        _process.OutputDataReceived += (_, line) =>
-        {
-            if (line.Data?.Contains("Kafka Server started", StringComparison.Ordinal) == true)
-                started.TrySetResult();
-        };
-        _process.ErrorDataReceived += (_, _) => { };
-        _process.BeginOutputReadLine();
-        _process.BeginErrorReadLine();
-        await started.Task.WaitAsync(StartPatience);
+        _process = new NodeProcess(KafkaTools.NodeCommand("server", properties));
+        await _process.ReadyAsync();
         Bootstrap = $"127.0.0.1:{client}";
         Logctl = new Logctl(Bootstrap);
     }
 
-    private static int FreePort()
-    {
-        using var probe = new TcpListener(IPAddress.Loopback, 0);
-        probe.Start();
-        return ((IPEndPoint)probe.LocalEndpoint).Port;
-    }
+    public Task DisposeAsync() => Task.CompletedTask;
 
-    public async Task DisposeAsync()
+    public void Dispose()
     {
-        if (_process is not null)
-        {
-            _process.Kill(entireProcessTree: true);
-            await _process.WaitForExitAsync();
-            _process.Dispose();
-        }
-
+        _process?.Dispose();
         Directory.Delete(_directory, recursive: true);
     }
 }

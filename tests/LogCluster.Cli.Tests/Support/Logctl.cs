@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Cli.Tests.Support;
 
@@ -145,16 +144,12 @@ internal sealed class Logctl
         ];
 
     /// <summary>Repeats a command until the columns of its rows are as expected; a semicolon separates rows.</summary>
-    public async Task UntilAsync(string expected, string typed, params string[] columns)
-    {
-        for (var watch = Stopwatch.StartNew(); ; await Task.Delay(200))
-        {
-            var seen = string.Join("; ", await ColumnsAsync(typed, columns));
-            if (seen == expected)
-                return;
-            Assert.True(watch.Elapsed < Timeout / 2, $"{typed}: {seen} instead of {expected}");
-        }
-    }
+    public Task UntilAsync(string expected, string typed, params string[] columns) =>
+        Wait.ForAsync(
+            async () => string.Join("; ", await ColumnsAsync(typed, columns)),
+            seen => seen == expected,
+            goal: $"{typed}: {expected}"
+        );
 }
 
 /// <summary>The exit code and output of a logctl run.</summary>

@@ -9,8 +9,6 @@ namespace LogCluster.Cli.Tests.Support;
 /// </summary>
 internal sealed class OpenTransaction : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly IProducer<Null, string> _producer;
 
     public OpenTransaction(string bootstrap, string id, string topic, string group, int timeoutMs = 600_000, TimeSpan recordAge = default)
@@ -26,17 +24,17 @@ internal sealed class OpenTransaction : IDisposable
         using var consumer = new ConsumerBuilder<Ignore, Ignore>(new ConsumerConfig { BootstrapServers = bootstrap, GroupId = group })
             .SetLogHandler((_, _) => { })
             .Build();
-        _producer.InitTransactions(Patience);
+        _producer.InitTransactions(Wait.Patience);
         _producer.BeginTransaction();
         _producer.Produce(
             new TopicPartition(topic, 0),
             new Message<Null, string> { Value = "in the transaction", Timestamp = new Timestamp(DateTime.UtcNow - recordAge) }
         );
-        Assert.Equal(0, _producer.Flush(Patience));
-        _producer.SendOffsetsToTransaction([new TopicPartitionOffset(topic, 0, 0)], consumer.ConsumerGroupMetadata, Patience);
+        Assert.Equal(0, _producer.Flush(Wait.Patience));
+        _producer.SendOffsetsToTransaction([new TopicPartitionOffset(topic, 0, 0)], consumer.ConsumerGroupMetadata, Wait.Patience);
     }
 
-    public void Commit() => _producer.CommitTransaction(Patience);
+    public void Commit() => _producer.CommitTransaction(Wait.Patience);
 
     public void Dispose() => _producer.Dispose();
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Confluent.Kafka;
 
 namespace LogCluster.Cli.Tests.Support;
@@ -40,8 +39,8 @@ internal sealed class RunningMember : IAsyncDisposable
 
     public async Task UntilAsync(Func<bool> isReached)
     {
-        for (var watch = Stopwatch.StartNew(); !isReached(); await Task.Delay(50))
-            Assert.True(!_run.IsCompleted && watch.Elapsed < TimeSpan.FromMinutes(5), $"the member does not get on: {_run.Exception}");
+        await Wait.UntilAsync(() => isReached() || _run.IsCompleted, patience: Wait.LongPatience);
+        Assert.True(isReached(), $"the member has ended: {_run.Exception}");
     }
 
     public async ValueTask DisposeAsync()

@@ -14,7 +14,7 @@ namespace LogCluster.Comparison.Brokers;
 /// </summary>
 internal sealed class Peer(string name, int port, Normalization normalization) : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>A response that takes longer waits for another request.</summary>
     private static readonly TimeSpan Moment = TimeSpan.FromMilliseconds(300);
@@ -57,12 +57,12 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
             new PeerAddress("127.0.0.1", Port),
             "compare",
             TimeProvider.System,
-            Patience
+            RequestTimeout
         );
         try
         {
             // Keeps the frame, because the caller reads slices of it later. There are only some hundred small ones.
-            return (await _client.SendAsync(request, version, Patience)).Body;
+            return (await _client.SendAsync(request, version, RequestTimeout)).Body;
         }
         catch (IOException)
         {
@@ -97,7 +97,7 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
     /// <summary>Sends the bytes of a request on a new connection from a chosen address.</summary>
     public async Task<ResponseLines> CallFromAsync(IPAddress source, int toPort, byte[] request, Func<ReadOnlyMemory<byte>, object> read)
     {
-        using var limit = new CancellationTokenSource(Patience);
+        using var limit = new CancellationTokenSource(RequestTimeout);
         using var client = new TcpClient(new IPEndPoint(source, 0));
         await client.ConnectAsync(IPAddress.Loopback, toPort, limit.Token);
         var (stream, size) = (client.GetStream(), new byte[Frame.SizeFieldBytes]);
@@ -129,7 +129,7 @@ internal sealed class Peer(string name, int port, Normalization normalization) :
         var aside = new Peer(Name, Port, normalization);
         var asking = aside.SendAsync(request, version);
         _begun[key] = TakeAsync;
-        return await Task.WhenAny(asking, Task.Delay(Moment)) == asking ? await TakeAsync() : ResponseLines.Waiting();
+        return await Task.WhenAny(asking, RealTime.PassAsync(Moment)) == asking ? await TakeAsync() : ResponseLines.Waiting();
 
         async Task<ResponseLines> TakeAsync()
         {

@@ -130,7 +130,7 @@ internal static class AccessCalls
                 || response.Lines.All(line => !line.Key.EndsWith("ErrorCode", StringComparison.Ordinal) || line.Value == "None")
             )
                 return response;
-            await Task.Delay(50);
+            await RealTime.PassAsync(50);
         }
     }
 

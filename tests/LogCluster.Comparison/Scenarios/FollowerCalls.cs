@@ -17,7 +17,6 @@ internal static class FollowerCalls
     private const string Subject = "followed";
     private const string Key = "elsewhere";
     private const int DebuggingReplicaId = -2;
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
     private static readonly long FirstMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - 60_000;
 
     public static IReadOnlyList<Call> Make()
@@ -157,16 +156,8 @@ internal static class FollowerCalls
             return ResponseLines.Waiting();
         });
 
-    private static async Task<TResponse> UntilAsync<TResponse>(Func<Task<TResponse>> ask, Predicate<TResponse> isReached)
-    {
-        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-        while (true)
-        {
-            if (await ask() is var response && isReached(response))
-                return response;
-            await Task.Delay(RetryDelay, patience.Token);
-        }
-    }
+    private static Task<TResponse> UntilAsync<TResponse>(Func<Task<TResponse>> ask, Func<TResponse, bool> isReached) =>
+        Wait.ForAsync(ask, isReached, Wait.LongPatience);
 
     private static ListOffsetsRequest OfAnyReplica(long timestamp) =>
         ListOffsets(Subject, 0, timestamp).With(request => request.ReplicaId = DebuggingReplicaId);

@@ -145,7 +145,7 @@ internal static class TransactionEndCalls
 
     private static T Later<T>(T request)
     {
-        Thread.Sleep(ShortTimeoutMs + 400);
+        RealTime.Pass(ShortTimeoutMs + 400);
         return request;
     }
 }

@@ -30,8 +30,6 @@ internal static class TransactionRequests
     private const short EpochMax = short.MaxValue - 1;
     private const int RequestsAtOnce = 200;
 
-    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(20);
-
     public static InitProducerIdRequest Init(string id, int timeoutMs = TimeoutMs) =>
         new() { TransactionalId = id, TransactionTimeoutMs = timeoutMs };
 
@@ -45,29 +43,22 @@ internal static class TransactionRequests
         string name,
         RequestMaker<InitProducerIdRequest, InitProducerIdResponse> make,
         Action<Peer, InitProducerIdResponse>? remember = null
-    ) => calls.Add(ApiKey.InitProducerId, InitVersion, name, async peer =>
-        {
-            while (true)
-            {
-                var response = await peer.CallAsync(make(peer), InitVersion, isOrdered: false, remember);
-                if (!response.Lines.Values.Contains(nameof(ErrorCode.ConcurrentTransactions)))
-                    return response;
-                await Task.Delay(RetryDelay);
-            }
-        });
+    ) =>
+        calls.Add(ApiKey.InitProducerId, InitVersion, name, peer =>
+            Wait.ForAsync(
+                () => peer.CallAsync(make(peer), InitVersion, isOrdered: false, remember),
+                response => !response.Lines.Values.Contains(nameof(ErrorCode.ConcurrentTransactions))
+            )
+        );
 
     /// <summary>Adds a call that describes a transaction once all its partitions have their markers.</summary>
     public static void AddEnd(this CallList calls, string id, string name = "the transaction has ended") =>
-        calls.Add(ApiKey.DescribeTransactions, 0, name, async peer =>
-        {
-            while (true)
-            {
-                var response = await peer.CallAsync(Describe(id), version: 0, isOrdered: false, remember: null);
-                if (!response.Lines.Values.Any(value => value.StartsWith("\"Prepare", StringComparison.Ordinal)))
-                    return response;
-                await Task.Delay(RetryDelay);
-            }
-        });
+        calls.Add(ApiKey.DescribeTransactions, 0, name, peer =>
+            Wait.ForAsync(
+                () => peer.CallAsync(Describe(id), version: 0, isOrdered: false, remember: null),
+                response => !response.Lines.Values.Any(value => value.StartsWith("\"Prepare", StringComparison.Ordinal))
+            )
+        );
 
     /// <summary>Adds a call that makes a producer with the last epoch that clients get.</summary>
     public static void AddLastEpoch(this CallList calls, string id) =>

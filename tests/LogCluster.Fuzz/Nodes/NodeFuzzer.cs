@@ -12,7 +12,7 @@ namespace LogCluster.Fuzz.Nodes;
 /// Sends valid but odd requests to real nodes, through client and controller listeners, on connections that break anywhere. Meanwhile it
 /// checks that the nodes run, report no failure, stay within their memory limit, and serve a well-behaved client.
 /// </summary>
-internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : IDisposable
+internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : IDisposable
 {
     /// <summary>The fuzzer checks for failures after so many requests. A finding lists them.</summary>
     private const int RequestsPerCheck = 20;
@@ -67,11 +67,11 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
 
     private async Task<IReadOnlyList<ApiInfo>> OfferedAsync(PeerAddress listener)
     {
-        using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, NodeProcess.StartPatience);
+        using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, Wait.LongPatience);
         using var answer = await client.SendAsync(
             new ApiVersionsRequest { ClientSoftwareName = "fuzz", ClientSoftwareVersion = "1" },
             version: 4,
-            NodeProcess.StartPatience
+            Wait.LongPatience
         );
         return [.. answer.Body.ApiKeys.Select(api => ApiVersions.Get((ApiKey)api.ApiKey))];
     }
@@ -120,7 +120,7 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
                 await connection.SendAsync(api, version, request, clientId);
             // Most responses arrive at once, and the next request may use their values.
             for (var i = 0; i < 3 && connection.Pending > 0 && !connection.Receiving.IsCompleted; i++)
-                await Task.Delay(1);
+                await RealTime.PassAsync(1);
         }
         catch (IOException)
         {
@@ -180,7 +180,7 @@ internal sealed class NodeFuzzer(IReadOnlyList<NodeProcess> nodes, int seed) : I
     private async Task<string> FindingAsync(string what)
     {
         // The log line with the reason may take a moment.
-        await Task.Delay(TimeSpan.FromMilliseconds(500));
+        await RealTime.PassAsync(TimeSpan.FromMilliseconds(500));
         return $"{what}\nseed {seed}, after {Requests} requests; the last ones:\n  {string.Join("\n  ", _recent)}\nthe nodes' last "
             + $"lines:\n  {string.Join("\n  ", nodes.SelectMany(node => node.Lines.TakeLast(60)))}";
     }
@@ -207,7 +207,7 @@ internal static class NodeRuns
         {
             // On a busy machine the start alone could use up a short run.
             clock.Stop();
-            var nodes = await NodeProcess.StartAsync(options.Nodes, options.Port ?? NodeProcess.FreePorts(options.Nodes));
+            var nodes = await FuzzedNode.StartAsync(options.Nodes, options.Port ?? FuzzedNode.FreePorts(options.Nodes));
             clock.Start();
             try
             {

@@ -13,7 +13,7 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
 {
     private const string Topic = "polite";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan OutageMax = TimeSpan.FromSeconds(30);
 
     private long _written;
     private Uuid _topicId;
@@ -21,21 +21,23 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
     /// <summary>Null on success, otherwise what failed. Retries for a while, like any client.</summary>
     public async Task<string?> TryAsync()
     {
-        var deadline = DateTime.UtcNow + Patience;
-        while (true)
-        {
-            var fault = await TryOnceAsync();
-            if (fault is null || DateTime.UtcNow > deadline)
-                return fault;
-            await Task.Delay(TimeSpan.FromMilliseconds(200));
-        }
+        string? fault = null;
+        await Wait.IsReachedAsync(
+            async () =>
+            {
+                fault = await TryOnceAsync();
+                return fault is null;
+            },
+            OutageMax
+        );
+        return fault;
     }
 
     private async Task<string?> TryOnceAsync()
     {
         try
         {
-            using var client = await BrokerClient.ConnectAsync(network, node, "polite", TimeProvider.System, Patience);
+            using var client = await BrokerClient.ConnectAsync(network, node, "polite", TimeProvider.System, OutageMax);
             var metadata = await AskAsync(
                 client,
                 new MetadataRequest { Topics = [new() { Name = Topic }], AllowAutoTopicCreation = true },
@@ -54,7 +56,7 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
                 new PeerAddress(leader.Host, leader.Port),
                 "polite",
                 TimeProvider.System,
-                Patience
+                OutageMax
             );
             var produced = (await AskAsync(partition, Produce(), 12)).Responses[0].PartitionResponses[0];
             if (produced.ErrorCode != ErrorCode.None)
@@ -70,7 +72,7 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
                 new PeerAddress(coordinator.Host, coordinator.Port),
                 "polite",
                 TimeProvider.System,
-                Patience
+                OutageMax
             );
             var committed = (await AskAsync(group, Commit(_written), 9)).Topics[0].Partitions[0].ErrorCode;
             return committed == ErrorCode.None ? await TryTransactionAsync(client, partition) : $"OffsetCommit: {committed}";
@@ -91,7 +93,7 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
             new PeerAddress(found.Host, found.Port),
             "polite",
             TimeProvider.System,
-            Patience
+            OutageMax
         );
         var begun = await AskAsync(coordinator, new InitProducerIdRequest { TransactionalId = Topic, TransactionTimeoutMs = 60_000 }, 5);
         if (begun.ErrorCode != ErrorCode.None)
@@ -126,7 +128,7 @@ internal sealed class WellBehavedClient(INetwork network, PeerAddress node)
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
-        using var response = await client.SendAsync(request, version, Patience);
+        using var response = await client.SendAsync(request, version, OutageMax);
         return response.Body;
     }
 

@@ -1,6 +1,4 @@
 using System.Threading.Channels;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Behaviour;
 

@@ -1,8 +1,5 @@
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -24,14 +21,14 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
                 Configs = new() { ["retention.ms"] = "1234567" },
             },
         ]);
-        var made = Assert.Single(admin.GetMetadata(topic, StockClient.Patience).Topics);
+        var made = Assert.Single(admin.GetMetadata(topic, Wait.Patience).Topics);
         Assert.Equal([0, 1, 2], made.Partitions.Select(partition => partition.PartitionId).Order());
         Assert.All(made.Partitions, partition =>
             Assert.Equal((1, 1, 1), (partition.Leader, partition.Replicas.Single(), partition.InSyncReplicas.Single()))
         );
 
         await admin.DeleteTopicsAsync([topic]);
-        Assert.DoesNotContain(admin.GetMetadata(StockClient.Patience).Topics, left => left.Topic == topic);
+        Assert.DoesNotContain(admin.GetMetadata(Wait.Patience).Topics, left => left.Topic == topic);
         Assert.DoesNotContain(Directory.EnumerateDirectories(fixture.Broker.DataDirectory, $"{topic}-*"), left =>
             !left.EndsWith("-delete", StringComparison.Ordinal)
         );
@@ -107,7 +104,7 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
     {
         using var admin = StockClient.Admin(fixture.Bootstrap);
 
-        var metadata = admin.GetMetadata(StockClient.Patience);
+        var metadata = admin.GetMetadata(Wait.Patience);
 
         var broker = Assert.Single(metadata.Brokers);
         Assert.Equal((1, "127.0.0.1", fixture.Broker.Port), (broker.BrokerId, broker.Host, broker.Port));
@@ -154,11 +151,11 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         Assert.Equal(0, Find(At(-5)));
         Assert.Equal(3, Find(At(3)));
         Assert.Equal(Offset.End.Value, Find(At(10)));
-        var range = consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), StockClient.Patience);
+        var range = consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Wait.Patience);
         Assert.Equal((0, 10), (range.Low.Value, range.High.Value));
 
         long Find(Timestamp time) =>
-            consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], StockClient.Patience).Single().Offset.Value;
+            consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], Wait.Patience).Single().Offset.Value;
         Timestamp At(int second) => new(first + 1_000 * second, TimestampType.CreateTime);
     }
 

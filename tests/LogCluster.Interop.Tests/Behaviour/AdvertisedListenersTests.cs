@@ -1,6 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-
 namespace LogCluster.Interop.Behaviour;
 
 /// <summary>The address that clients get in the metadata.</summary>
@@ -44,7 +41,7 @@ public sealed class AdvertisedListenersTests
 
     private static (string Host, int Port) Advertised(Confluent.Kafka.IAdminClient admin)
     {
-        var broker = Assert.Single(admin.GetMetadata(StockClient.Patience).Brokers);
+        var broker = Assert.Single(admin.GetMetadata(Wait.Patience).Brokers);
         return (broker.Host, broker.Port);
     }
 }

@@ -1,7 +1,5 @@
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -51,8 +49,8 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         });
 
         // The library waits forever for a topic that is missing in the response.
-        await admin.DeleteTopicsAsync([topic]).WaitAsync(StockClient.Patience);
-        await EventuallyAsync(async () =>
+        await admin.DeleteTopicsAsync([topic]).WaitAsync(Wait.Patience);
+        await Wait.UntilAsync(async () =>
             (await DescribeAsync(admin, topic, other))
                 .Select(described => described.Error.Code)
                 .SequenceEqual([ErrorCode.UnknownTopicOrPart, ErrorCode.NoError])
@@ -70,7 +68,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         Assert.Equal(fixture.Bootstrap.Split(',').Order(), cluster.Nodes.Select(node => $"{node.Host}:{node.Port}").Order());
         Assert.Contains(cluster.Controller.Id, cluster.Nodes.Select(node => node.Id));
         Assert.Contains(AclOperation.Create, cluster.AuthorizedOperations);
-        var metadata = admin.GetMetadata(StockClient.Patience);
+        var metadata = admin.GetMetadata(Wait.Patience);
         Assert.Equal(cluster.Nodes.Select(node => node.Id).Order(), metadata.Brokers.Select(broker => broker.BrokerId).Order());
     }
 
@@ -90,7 +88,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
 
         await admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 9 }], new() { ValidateOnly = true });
         await admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 4 }]);
-        await EventuallyAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions.Count == 4);
+        await Wait.UntilAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions.Count == 4);
 
         var refused = await Assert.ThrowsAsync<CreatePartitionsException>(() =>
             admin.CreatePartitionsAsync([new() { Topic = topic, IncreaseTo = 4 }])
@@ -150,7 +148,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         }
 
         Task AlteredAsync(params (string Name, string Value, ConfigSource Source)[] expected) =>
-            EventuallyAsync(async () =>
+            Wait.UntilAsync(async () =>
             {
                 var entries = (await admin.DescribeConfigsAsync([resource])).Single().Entries;
                 return expected.All(expectation =>
@@ -168,9 +166,9 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         var resource = new ConfigResource { Type = ResourceType.Broker, Name = $"{node.Id}" };
 
         await admin.IncrementalAlterConfigsAsync(new() { [resource] = [Entry(Setting, AlterConfigOpType.Set, "2000000")] });
-        await EventuallyAsync(async () => await SourceAsync() == ConfigSource.DynamicBrokerConfig);
+        await Wait.UntilAsync(async () => await SourceAsync() == ConfigSource.DynamicBrokerConfig);
         await admin.IncrementalAlterConfigsAsync(new() { [resource] = [Entry(Setting, AlterConfigOpType.Delete, "")] });
-        await EventuallyAsync(async () => await SourceAsync() == ConfigSource.DefaultConfig);
+        await Wait.UntilAsync(async () => await SourceAsync() == ConfigSource.DefaultConfig);
 
         async Task<ConfigSource> SourceAsync() => (await admin.DescribeConfigsAsync([resource])).Single().Entries[Setting].Source;
     }
@@ -193,7 +191,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
 
         await admin.AlterConfigsAsync(new() { [resource] = [new() { Name = "retention.ms", Value = "7654321" }] });
 
-        await EventuallyAsync(async () =>
+        await Wait.UntilAsync(async () =>
         {
             var entries = (await admin.DescribeConfigsAsync([resource])).Single().Entries;
             return (entries["retention.ms"].Value, entries["segment.bytes"].Source) == ("7654321", ConfigSource.DefaultConfig);
@@ -326,14 +324,6 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
             return e.Results.TopicDescriptions;
         }
     }
-
-    /// <summary>A node may learn of a change a moment after the node that carried it out.</summary>
-    protected static async Task EventuallyAsync(Func<Task<bool>> holds)
-    {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!await holds())
-            await Task.Delay(50, patience.Token);
-    }
 }
 
 /// <summary>Runs on one node.</summary>
@@ -356,7 +346,7 @@ public sealed class ClusterConfluentAdminTests(ClusterFixture fixture) : Conflue
             }
         );
         await fixture.Nodes[0].RestartAsync(killed: false);
-        await EventuallyAsync(async () =>
+        await Wait.UntilAsync(async () =>
             (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 2, ISR.Count: 3 }, { Leader.Id: 2, ISR.Count: 3 }]
         );
 
@@ -368,6 +358,6 @@ public sealed class ClusterConfluentAdminTests(ClusterFixture fixture) : Conflue
             [(0, ErrorCode.NoError), (1, ErrorCode.ElectionNotNeeded)],
             elected.Results.TopicPartitions.Select(result => (result.Partition.Value, result.Error.Code)).Order()
         );
-        await EventuallyAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 1 }, { Leader.Id: 2 }]);
+        await Wait.UntilAsync(async () => (await DescribeAsync(admin, topic)).Single().Partitions is [{ Leader.Id: 1 }, { Leader.Id: 2 }]);
     }
 }

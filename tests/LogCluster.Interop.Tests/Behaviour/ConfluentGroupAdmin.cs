@@ -1,7 +1,5 @@
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -60,7 +58,7 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         );
         using var consumer = Consumer(group);
         consumer.Subscribe(topic);
-        for (var end = DateTime.UtcNow + StockClient.Patience; consumer.Assignment.Count < 2 && DateTime.UtcNow < end; )
+        for (var end = DateTime.UtcNow + Wait.Patience; consumer.Assignment.Count < 2 && DateTime.UtcNow < end; )
             consumer.Consume(TimeSpan.FromMilliseconds(100));
         consumer.Commit([new TopicPartitionOffset(topic, 0, 0)]);
 
@@ -85,10 +83,10 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         Assert.Equal([new(topic, 0), new(topic, 1)], member.Assignment.TopicPartitions.OrderBy(partition => partition.Partition.Value));
 
         // The older calls.
-        var told = admin.ListGroup(group, StockClient.Patience);
+        var told = admin.ListGroup(group, Wait.Patience);
         Assert.Equal(("Stable", "consumer", "roundrobin"), (told.State, told.ProtocolType, told.Protocol));
         Assert.Equal(consumer.MemberId, Assert.Single(told.Members).MemberId);
-        Assert.Contains(admin.ListGroups(StockClient.Patience), listed =>
+        Assert.Contains(admin.ListGroups(Wait.Patience), listed =>
             listed.Group == group && listed.Broker.BrokerId == described.Coordinator.Id
         );
 
@@ -120,31 +118,14 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
     }
 
     /// <summary>The library does not retry while the coordinator is being created. Kafka returns an error then, too.</summary>
-    private static async Task BeginAsync(IAdminClient admin, string group, params TopicPartitionOffset[] offsets)
-    {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (true)
-        {
-            try
-            {
-                await AlterAsync(admin, group, offsets);
-                return;
-            }
-            catch (AlterConsumerGroupOffsetsException e)
-                when (e
-                        .Results.Single()
-                        .Partitions.All(partition =>
-                            partition.Error.Code
-                                is ErrorCode.NotCoordinatorForGroup
-                                    or ErrorCode.GroupLoadInProgress
-                                    or ErrorCode.GroupCoordinatorNotAvailable
-                        )
-                )
-            {
-                await Task.Delay(50, patience.Token);
-            }
-        }
-    }
+    private static Task BeginAsync(IAdminClient admin, string group, params TopicPartitionOffset[] offsets) =>
+        Wait.RetryAsync(
+            () => AlterAsync(admin, group, offsets),
+            e => e is AlterConsumerGroupOffsetsException refusal && refusal.Results.Single().Partitions.All(LacksCoordinator)
+        );
+
+    private static bool LacksCoordinator(TopicPartitionOffsetError partition) =>
+        partition.Error.Code is ErrorCode.NotCoordinatorForGroup or ErrorCode.GroupLoadInProgress or ErrorCode.GroupCoordinatorNotAvailable;
 
     private static Task AlterAsync(IAdminClient admin, string group, params TopicPartitionOffset[] offsets) =>
         admin.AlterConsumerGroupOffsetsAsync([new(group, [.. offsets])]);

@@ -1,8 +1,6 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
 using System.Text;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -35,13 +33,7 @@ public sealed class DeletionTests
         await slow.GetStream().ReadExactlyAsync(first);
         using (var admin = StockClient.Admin(broker.Bootstrap))
             await admin.DeleteTopicsAsync(["deleted"]);
-        var clock = System.Diagnostics.Stopwatch.StartNew();
-        while (Directory.EnumerateDirectories(broker.DataDirectory, "deleted-*").Any())
-        {
-            Assert.True(clock.Elapsed < StockClient.Patience, "the files of the deleted topic still exist");
-            await Task.Delay(TimeSpan.FromMilliseconds(20));
-        }
-
+        await Wait.UntilAsync(() => !Directory.EnumerateDirectories(broker.DataDirectory, "deleted-*").Any());
         Assert.Equal(expected, await RestAsync(slow, first));
     }
 

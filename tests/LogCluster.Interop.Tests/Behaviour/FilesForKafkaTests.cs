@@ -1,7 +1,5 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Matrix;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -88,17 +86,15 @@ public sealed class FilesForKafkaTests
     private static async Task<string> SnapshotAsync(BrokerProcess broker, string text)
     {
         var directory = Path.Combine(broker.DataDirectory, "__cluster_metadata-0");
-        for (var end = DateTime.UtcNow.AddSeconds(30); DateTime.UtcNow < end; await Task.Delay(200))
+        string? snapshot = null;
+        await Wait.UntilAsync(() =>
         {
-            foreach (var snapshot in Directory.GetFiles(directory, "*.checkpoint"))
-            {
-                if ((await File.ReadAllTextAsync(snapshot, System.Text.Encoding.Latin1)).Contains(text, StringComparison.Ordinal))
-                    return snapshot;
-            }
-        }
-
-        Assert.Fail("the node took no snapshot");
-        return "";
+            snapshot = Array.Find(Directory.GetFiles(directory, "*.checkpoint"), file =>
+                File.ReadAllText(file, System.Text.Encoding.Latin1).Contains(text, StringComparison.Ordinal)
+            );
+            return snapshot is not null;
+        });
+        return snapshot!;
     }
 
     private static string FirstSegment(BrokerProcess broker, string topic) =>

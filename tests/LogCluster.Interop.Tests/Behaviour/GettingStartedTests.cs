@@ -1,8 +1,5 @@
 using System.Diagnostics;
 using System.Reflection;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 using Microsoft.CodeAnalysis;
 using Microsoft.CodeAnalysis.CSharp;
 
@@ -16,7 +13,7 @@ public sealed class GettingStartedTests
     {
         await using var broker = await BrokerProcess.StartAsync();
         var program = Compile("global using System;\nglobal using System.Threading.Tasks;\n" + Example("csharp", broker));
-        await Task.Run(() => program.EntryPoint!.Invoke(null, [Array.Empty<string>()])).WaitAsync(StockClient.Patience);
+        await Task.Run(() => program.EntryPoint!.Invoke(null, [Array.Empty<string>()])).WaitAsync(Wait.Patience);
         Assert.Equal(["hello from C#"], StockClient.Values(broker.Bootstrap, "greetings", 1));
     }
 
@@ -73,7 +70,7 @@ public sealed class GettingStartedTests
         using var process = Process.Start(start)!;
         try
         {
-            return await process.StandardOutput.ReadLineAsync().WaitAsync(StockClient.Patience);
+            return await process.StandardOutput.ReadLineAsync().WaitAsync(Wait.Patience);
         }
         finally
         {

@@ -1,7 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Behaviour;
 
 /// <summary>Kafka's own programs for operators, in addition to those in <see cref="AdminTests"/>.</summary>

@@ -2,9 +2,6 @@ using System.Buffers.Binary;
 using Confluent.Kafka;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
@@ -83,9 +80,9 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
             new PeerAddress("127.0.0.1", fixture.Broker.Port),
             "mutations",
             TimeProvider.System,
-            StockClient.Patience
+            Wait.Patience
         );
-        using (await client.SendAsync(new MetadataRequest { Topics = [new() { Name = topic }] }, 9, StockClient.Patience))
+        using (await client.SendAsync(new MetadataRequest { Topics = [new() { Name = topic }] }, 9, Wait.Patience))
         {
             // The request creates the topic.
         }
@@ -127,7 +124,7 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         }
 
         var request = new FetchRequest { Topics = [new() { Topic = topic, Partitions = [new() { PartitionMaxBytes = 1 }] }] };
-        using var response = await client.SendAsync(request, 11, StockClient.Patience);
+        using var response = await client.SendAsync(request, 11, Wait.Patience);
         var batch = response.Body.Responses[0].Partitions[0].Records.Memory.ToArray();
         Assert.Equal((int)codec, batch[AttributesAt + 1]);
         return batch;
@@ -167,7 +164,7 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
             Acks = 1,
             TopicData = [new() { Name = topic, PartitionData = [new() { Records = new RecordData(batch) }] }],
         };
-        using var response = await client.SendAsync(request, 9, StockClient.Patience);
+        using var response = await client.SendAsync(request, 9, Wait.Patience);
         return response.Body.Responses[0].PartitionResponses[0].ErrorCode == ErrorCode.None;
     }
 }

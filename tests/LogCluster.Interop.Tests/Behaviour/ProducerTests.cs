@@ -1,8 +1,6 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Matrix;
-using LogCluster.Interop.Processes;
 using LogCluster.Testing;
 
 namespace LogCluster.Interop.Behaviour;
@@ -50,7 +48,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
 
         Assert.Equal(0, report.Offset.Value);
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        Assert.Single(admin.GetMetadata(topic, StockClient.Patience).Topics[0].Partitions);
+        Assert.Single(admin.GetMetadata(topic, Wait.Patience).Topics[0].Partitions);
     }
 
     [Fact]
@@ -74,7 +72,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
             new[] { ErrorCode.Local_UnknownTopic, ErrorCode.Local_UnknownPartition, ErrorCode.UnknownTopicOrPart }
         );
         using var admin = StockClient.Admin(broker.BootstrapServers);
-        Assert.Empty(admin.GetMetadata(StockClient.Patience).Topics);
+        Assert.Empty(admin.GetMetadata(Wait.Patience).Topics);
     }
 
     [Fact]
@@ -106,7 +104,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
             );
 
         using var consumer = StockClient.Consumer(fixture.Bootstrap, topic);
-        var read = Enumerable.Range(0, 4).Select(_ => consumer.Consume(StockClient.Patience).Message).ToArray();
+        var read = Enumerable.Range(0, 4).Select(_ => consumer.Consume(Wait.Patience).Message).ToArray();
 
         Assert.Equal([null, [], [1], null], read.Select(message => message.Key));
         Assert.Equal([null, [], null, [2]], read.Select(message => message.Value));

@@ -1,7 +1,5 @@
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -36,12 +34,12 @@ public sealed class RealSizeTests : IAsyncLifetime
         {
             foreach (var number in Enumerable.Range(0, 3 * Keys))
                 Send(producer, $"key{number % Keys:D8}", latest[$"key{number % Keys:D8}"] = Value(number));
-            producer.Flush(StockClient.Patience);
+            producer.Flush(Wait.Patience);
             // A record that is a week younger than the others rolls the segment.
             await producer.ProduceAsync(Topic, new() { Key = "last", Value = latest["last"] = "" });
         }
 
-        await UntilAsync(() => ReadAll().Count == latest.Count);
+        await Wait.UntilAsync(() => ReadAll().Count == latest.Count);
         await _node.RestartAsync(killed: true);
         Assert.Equal(latest, ReadAll().ToDictionary(record => record.Key, record => record.Value));
     }
@@ -54,16 +52,16 @@ public sealed class RealSizeTests : IAsyncLifetime
         await CreateAsync(("retention.ms", "-1"));
         using (var producer = Producer(new() { TransactionalId = "writer" }))
         {
-            producer.InitTransactions(StockClient.Patience);
+            producer.InitTransactions(Wait.Patience);
             foreach (var numbers in Enumerable.Range(0, Transactions * RecordsEach).Chunk(RecordsEach))
             {
                 producer.BeginTransaction();
                 Array.ForEach(numbers, number => Send(producer, "", Value(number)));
-                producer.Flush(StockClient.Patience);
+                producer.Flush(Wait.Patience);
                 if (IsCommitted(numbers[0]))
-                    producer.CommitTransaction(StockClient.Patience);
+                    producer.CommitTransaction(Wait.Patience);
                 else
-                    producer.AbortTransaction(StockClient.Patience);
+                    producer.AbortTransaction(Wait.Patience);
             }
         }
 
@@ -72,7 +70,7 @@ public sealed class RealSizeTests : IAsyncLifetime
             await admin.DeleteRecordsAsync([new(Topic, 0, RecordsEach / 2)]);
         await _node.RestartAsync(killed: true);
         var expected = Enumerable.Range(0, Transactions * RecordsEach).Where(IsCommitted).Select(Value).ToList();
-        await UntilAsync(() => ReadAll().Count >= expected.Count);
+        await Wait.UntilAsync(() => ReadAll().Count >= expected.Count);
         Assert.Equal(expected, ReadAll().Select(record => record.Value));
 
         static bool IsCommitted(int number) => number / RecordsEach % 3 != 0;
@@ -87,13 +85,13 @@ public sealed class RealSizeTests : IAsyncLifetime
         {
             for (var number = 0; number < Keys; number++)
                 Send(producer, "old", Value(number));
-            producer.Flush(StockClient.Patience);
+            producer.Flush(Wait.Patience);
             for (var number = 0; number < Count; number++)
                 producer.Produce(Topic, new() { Key = "new", Value = Value(number) });
-            producer.Flush(StockClient.Patience);
+            producer.Flush(Wait.Patience);
         }
 
-        await UntilAsync(() => ReadAll()[0].Key == "new");
+        await Wait.UntilAsync(() => ReadAll()[0].Key == "new");
         await _node.RestartAsync(killed: true);
         Assert.Equal(Enumerable.Range(0, Count).Select(Value), ReadAll().Select(record => record.Value));
     }
@@ -148,17 +146,8 @@ public sealed class RealSizeTests : IAsyncLifetime
         using var consumer = new ConsumerBuilder<string, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Assign(new TopicPartitionOffset(Topic, 0, Offset.Beginning));
         var records = new List<Message<string, string>>();
-        while (
-            (consumer.Consume(StockClient.Patience) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read
-        )
+        while ((consumer.Consume(Wait.Patience) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read)
             records.Add(read.Message);
         return records;
-    }
-
-    private static async Task UntilAsync(Func<bool> isReached)
-    {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!isReached())
-            await Task.Delay(500, patience.Token);
     }
 }

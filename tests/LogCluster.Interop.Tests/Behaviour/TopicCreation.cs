@@ -1,6 +1,4 @@
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Behaviour;
 
@@ -11,12 +9,12 @@ internal static class TopicCreation
     {
         using (var admin = StockClient.Admin(fixture.Bootstrap))
             await admin.CreateTopicsAsync(topics);
-        using var patience = new CancellationTokenSource(StockClient.Patience);
         foreach (var node in fixture.Nodes)
         {
             using var admin = StockClient.Admin(node.Bootstrap);
-            while (!topics.All(topic => admin.GetMetadata(StockClient.Patience).Topics.Exists(heard => heard.Topic == topic.Name)))
-                await Task.Delay(20, patience.Token);
+            await Wait.UntilAsync(() =>
+                topics.All(topic => admin.GetMetadata(Wait.Patience).Topics.Exists(heard => heard.Topic == topic.Name))
+            );
         }
     }
 }

@@ -1,14 +1,8 @@
-using System.Diagnostics;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Comparison;
 
 /// <summary>Compares hundreds of responses of our node with those of Apache Kafka: see tests/LogCluster.Comparison.</summary>
 public sealed class KafkaComparisonTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
-
     [KafkaClusterFact]
     public Task Every_response_equals_that_of_Kafka() => CompareAsync();
 
@@ -28,18 +22,10 @@ public sealed class KafkaComparisonTests
     {
         var configuration = new DirectoryInfo(AppContext.BaseDirectory).Name;
         var program = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Comparison", configuration, "LogCluster.Comparison");
-        var start = new ProcessStartInfo(program, [.. options, Executables.Server, KafkaClusterFactAttribute.Directory!])
+        var (exitCode, table, errors) = await new Tool(program, [.. options, Executables.Server, KafkaClusterFactAttribute.Directory!])
         {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using var process = Process.Start(start)!;
-        using var limit = new CancellationTokenSource(Patience);
-        await using var ended = limit.Token.Register(() => process.Kill(entireProcessTree: true));
-        var errors = process.StandardError.ReadToEndAsync(CancellationToken.None);
-        var table = await process.StandardOutput.ReadToEndAsync(CancellationToken.None);
-        await process.WaitForExitAsync(CancellationToken.None);
-        Assert.True(process.ExitCode == 0, $"{await errors}{table[Math.Max(0, table.IndexOf("\n\n", StringComparison.Ordinal))..]}");
+            TimeLimit = 2 * Wait.LongPatience,
+        }.TryAsync();
+        Assert.True(exitCode == 0, $"{errors}{table[Math.Max(0, table.IndexOf("\n\n", StringComparison.Ordinal))..]}");
     }
 }

@@ -1,5 +1,4 @@
 using LogCluster.Interop.Matrix;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Drivers;
 

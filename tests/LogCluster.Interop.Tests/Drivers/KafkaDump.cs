@@ -1,5 +1,3 @@
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Drivers;
 
 /// <summary>Reads files with Kafka's own programs.</summary>

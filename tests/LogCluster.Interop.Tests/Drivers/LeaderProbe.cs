@@ -18,6 +18,8 @@ internal sealed class LeaderProbe
     /// <summary>The leader changed after the former one had appended the record.</summary>
     private const short NotEnoughReplicasAfterAppend = 20;
 
+    private const int ProgressRecords = 200;
+
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(2);
     private static readonly byte[] Batch = MakeBatch();
 
@@ -32,6 +34,7 @@ internal sealed class LeaderProbe
     private TimeSpan _longestGap;
     private volatile int _leader = -1;
     private int _refusals;
+    private int _acknowledged;
 
     /// <param name="ports">The ports of node 1, 2 and so on.</param>
     public LeaderProbe(string topic, int[] ports)
@@ -58,6 +61,13 @@ internal sealed class LeaderProbe
         }
     }
 
+    /// <summary>Completes when a leader has acknowledged more records, so any gap has ended.</summary>
+    public Task WaitForProgressAsync()
+    {
+        var wanted = Volatile.Read(ref _acknowledged) + ProgressRecords;
+        return Wait.UntilAsync(() => Volatile.Read(ref _acknowledged) >= wanted);
+    }
+
     public void Stop()
     {
         _isStopping = true;
@@ -79,6 +89,7 @@ internal sealed class LeaderProbe
             {
                 if (error == 0)
                 {
+                    _acknowledged++;
                     var gap = Stopwatch.GetElapsedTime(_lastAcknowledged);
                     (_longestGap, _lastAcknowledged) = (gap > _longestGap ? gap : _longestGap, Stopwatch.GetTimestamp());
                 }
@@ -96,7 +107,7 @@ internal sealed class LeaderProbe
                 _leader = leader;
             else
                 leader = FindLeader();
-            Thread.Sleep(Pace);
+            RealTime.Pass(Pace);
         }
     }
 

@@ -63,28 +63,21 @@ internal sealed class RecordLoad : IDisposable
     public async Task InSyncAsync()
     {
         using var admin = StockClient.Admin(_bootstrap);
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (
-            !(
-                admin.GetMetadata(_topic, StockClient.Patience).Topics.Single().Partitions is [var only]
-                && only.InSyncReplicas.Length == only.Replicas.Length
-            )
-        )
-            await Task.Delay(100, patience.Token);
+        await Wait.UntilAsync(() =>
+            admin.GetMetadata(_topic, Wait.Patience).Topics.Single().Partitions is [var only]
+            && only.InSyncReplicas.Length == only.Replicas.Length
+        );
     }
 
     /// <summary>Completes when more records are acknowledged, so the cluster works.</summary>
     /// <param name="patienceMax">
     /// Null for the usual time. A machine that vanishes closes no connection, and librdkafka waits a minute for its response.
     /// </param>
-    public Task WaitForProgressAsync(TimeSpan? patienceMax = null) =>
-        WaitForAsync(AcknowledgedCount + 20, patienceMax ?? StockClient.Patience);
+    public Task WaitForProgressAsync(TimeSpan? patienceMax = null) => WaitForAsync(AcknowledgedCount + 20, patienceMax ?? Wait.Patience);
 
     private async Task WaitForAsync(int acknowledgedCount, TimeSpan patienceMax)
     {
-        using var patience = new CancellationTokenSource(patienceMax);
-        while (AcknowledgedCount < acknowledgedCount && !_producing.IsCompleted)
-            await Task.Delay(20, patience.Token);
+        await Wait.UntilAsync(() => AcknowledgedCount >= acknowledgedCount || _producing.IsCompleted, patience: patienceMax);
         if (_producing.IsCompleted)
             await _producing;
     }
@@ -92,7 +85,7 @@ internal sealed class RecordLoad : IDisposable
     /// <summary>Stops the load, and checks that each acknowledged record exists once at its offset.</summary>
     public async Task VerifyAsync()
     {
-        await WaitForAsync(RecordsMin, StockClient.Patience);
+        await WaitForAsync(RecordsMin, Wait.Patience);
         _isOver = true;
         await _producing;
         Assert.Equal(Enumerable.Range(0, _sent).Select(i => $"{i}"), StockClient.Values(_bootstrap, _topic, _sent));

@@ -1,8 +1,6 @@
 using System.Text;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Queues;
-using LogCluster.LoadGenerator.Queues;
+using System.Text.Json;
+using LogCluster.Interop.Nodes;
 using LogCluster.Testing;
 using RabbitMQ.Client;
 
@@ -21,7 +19,7 @@ public sealed class RabbitRoutingTests
     [RabbitFact]
     public async Task Both_route_alike()
     {
-        await using var rabbit = new RabbitNode(RabbitNode.Executable!, BrokerProcess.FreePort());
+        await using var rabbit = new RabbitNode(RabbitNode.Executable!, Ports.Free(1, 2));
         await using var node = await TestCluster.StartAsync();
         await using var connection = await rabbit.ConnectAsync();
         await using var channel = await connection.CreateChannelAsync(
@@ -33,7 +31,7 @@ public sealed class RabbitRoutingTests
             var messages = Enumerable.Range(0, Messages).Select(i => Generate($"{i}")).ToList();
             var expected = await RouteAsync(channel, type, bindings, messages);
             Assert.NotEmpty(expected);
-            Assert.Equal(expected, await RouteAsync(node.BootstrapServers, type, bindings, messages));
+            Assert.Equal(expected, await RouteAsync(node.BootstrapServers, type, bindings, messages, expected.Count));
         }
     }
 
@@ -70,7 +68,13 @@ public sealed class RabbitRoutingTests
         return arrived;
     }
 
-    private static async Task<List<string>> RouteAsync(string bootstrap, string type, List<Route> bindings, List<Route> messages)
+    private static async Task<List<string>> RouteAsync(
+        string bootstrap,
+        string type,
+        List<Route> bindings,
+        List<Route> messages,
+        int expectedCount
+    )
     {
         foreach (var target in TargetsOf(type, bindings))
             await StockClient.CreateAsync(bootstrap, target);
@@ -100,7 +104,14 @@ public sealed class RabbitRoutingTests
                     Headers = StockClient.HeadersOf(message.Headers.Select(pair => (pair.Key, $"{pair.Value}"))),
                 }
             );
-        await Task.Delay(TimeSpan.FromSeconds(2));
+        // The exchange has delivered as many records as RabbitMQ, and then it has none left. Too few show in the comparison.
+        await Wait.IsReachedAsync(
+            () => Task.FromResult(TargetsOf(type, bindings).Sum(target => StockClient.EndOffset(bootstrap, target)) >= expectedCount),
+            Wait.Patience
+        );
+        await Wait.ForAsync(QuorumText.Logctl(bootstrap, "exchanges", "describe", type, "-o", "jsonl").OutputAsync, described =>
+            JsonElement.Parse(described).GetProperty("due").GetInt64() == 0
+        );
         return
         [
             .. TargetsOf(type, bindings)

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Processes;
 using LogCluster.Testing;
 
 namespace LogCluster.Interop.Exchanges;

@@ -1,9 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 
@@ -15,7 +13,6 @@ internal sealed class CheckedGroup : IAsyncDisposable
     public const int Partitions = 12;
     public const string Topic = "shared";
     public const string Group = "mixed";
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(180);
     private static readonly TimeSpan SendPause = TimeSpan.FromMilliseconds(5);
 
     private readonly GroupLog _log = new(Partitions);
@@ -50,7 +47,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
     /// <summary>Stops writing. Every record must be read and committed, none again after its commit, and offsets must only grow.</summary>
     public async Task CheckAsync()
     {
-        await Task.Delay(TimeSpan.FromSeconds(3));
+        await UntilMoreIsCommittedAsync(TimeSpan.FromSeconds(2));
         _stopsSending = true;
         await _sending;
         await UntilAsync(() => _log.ValueCount >= _sent.Count, () => $"{_log.ValueCount} of {_sent.Count} records were seen");
@@ -60,28 +57,33 @@ internal sealed class CheckedGroup : IAsyncDisposable
         _committed.CheckOnlyGrew();
     }
 
+    /// <summary>Waits until the group has committed the records that the producer sends in this span from now on.</summary>
+    public Task UntilMoreIsCommittedAsync(TimeSpan span)
+    {
+        var wanted = _sent.Count + (int)(span / SendPause);
+        return UntilAsync(() => _committed.Sum >= wanted, () => $"{_committed.Sum} of {wanted} records were committed");
+    }
+
     /// <summary>Waits until the group is stable with members of exactly these types, and returns logctl's row for each.</summary>
     public async Task<List<JsonElement>> UntilStableAsync(params string[] types)
     {
-        for (var end = DateTime.UtcNow + Patience; ; await Task.Delay(500))
-        {
-            var (_, output, errors) = await QuorumText
-                .Logctl(Bootstrap, "groups", "describe", Group, "--members", "-o", "jsonl")
-                .TryAsync();
-            var rows = output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonElement.Parse(line)).ToList();
-            var found = rows.Where(row => row.GetProperty("state").ValueEquals("Stable"))
-                .Select(row => row.TryGetProperty("type", out var type) ? $"{type}" : "classic");
-            if (found.Order(StringComparer.Ordinal).SequenceEqual(types, StringComparer.Ordinal))
-            {
-                var owned = rows.SelectMany(row => row.GetProperty("partitions").EnumerateArray()).Select(name => $"{name}").ToList();
-                Assert.Distinct(owned, StringComparer.Ordinal);
-                Assert.Equal(Partitions, owned.Count);
-                _log.ForgetReaders();
-                return rows;
-            }
+        var describe = QuorumText.Logctl(Bootstrap, "groups", "describe", Group, "--members", "-o", "jsonl");
+        var rows = RowsOf((await Wait.ForAsync(describe.TryAsync, result => IsStable(RowsOf(result.Output)), Wait.LongPatience)).Output);
+        var owned = rows.SelectMany(row => row.GetProperty("partitions").EnumerateArray()).Select(name => $"{name}").ToList();
+        Assert.Distinct(owned, StringComparer.Ordinal);
+        Assert.Equal(Partitions, owned.Count);
+        _log.ForgetReaders();
+        return rows;
 
-            Assert.True(DateTime.UtcNow < end, output + errors);
-        }
+        static List<JsonElement> RowsOf(string output) =>
+            [.. output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonElement.Parse(line))];
+
+        bool IsStable(List<JsonElement> members) =>
+            members
+                .Where(row => row.GetProperty("state").ValueEquals("Stable"))
+                .Select(row => row.TryGetProperty("type", out var type) ? $"{type}" : "classic")
+                .Order(StringComparer.Ordinal)
+                .SequenceEqual(types, StringComparer.Ordinal);
     }
 
     /// <summary>Sends the records to the partitions in turn. The client retries batches without an acknowledgement.</summary>
@@ -100,10 +102,10 @@ internal sealed class CheckedGroup : IAsyncDisposable
             var value = number.ToString(CultureInfo.InvariantCulture);
             _sent.Add(value);
             producer.Produce(new TopicPartition(Topic, number % Partitions), new() { Value = value });
-            await Task.Delay(SendPause);
+            await RealTime.PassAsync(SendPause);
         }
 
-        Assert.Equal(0, producer.Flush(Patience));
+        Assert.Equal(0, producer.Flush(Wait.LongPatience));
     }
 
     public MemberProcess Script(string name, string interpreter, string file, params string[] more) =>
@@ -179,15 +181,8 @@ internal sealed class CheckedGroup : IAsyncDisposable
             () => $"{string.Join(", ", members.Except(_log.Readers))} read nothing; the newest said: {newest?.Errors}"
         );
 
-    private static async Task UntilAsync(Func<bool> condition, Func<string> otherwise)
-    {
-        var clock = System.Diagnostics.Stopwatch.StartNew();
-        while (!condition())
-        {
-            Assert.True(clock.Elapsed < Patience, otherwise());
-            await Task.Delay(100);
-        }
-    }
+    private static Task UntilAsync(Func<bool> condition, Func<string> otherwise) =>
+        Wait.UntilAsync(condition, otherwise, Wait.LongPatience);
 
     public async ValueTask DisposeAsync()
     {

@@ -9,7 +9,7 @@ namespace LogCluster.Interop.Groups;
 internal sealed class CommittedWatch : IAsyncDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Lock _lock = new();
@@ -62,14 +62,14 @@ internal sealed class CommittedWatch : IAsyncDisposable
         {
             try
             {
-                OnAnswer(consumer.Committed(partitions, AnswerPatience));
+                OnAnswer(consumer.Committed(partitions, RequestTimeout));
             }
             catch (KafkaException)
             {
                 // The coordinator is down.
             }
 
-            await Task.Delay(Pause);
+            await RealTime.PassAsync(Pause);
         }
     }
 

@@ -1,7 +1,4 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 
@@ -63,24 +60,17 @@ public abstract class ConsumerGroups : IAsyncLifetime
     {
         await ProduceAsync(0);
         await using var first = new CooperativeMember(Brokers.Bootstrap, "t", "cooperative");
-        await UntilAsync(() => first.Owned.Count == Partitions);
+        await Wait.UntilAsync(() => first.Owned.Count == Partitions);
 
         await using (var second = new CooperativeMember(Brokers.Bootstrap, "t", "cooperative"))
         {
-            await UntilAsync(() => first.Owned.Count == Partitions / 2 && second.Owned.Count == Partitions / 2);
+            await Wait.UntilAsync(() => first.Owned.Count == Partitions / 2 && second.Owned.Count == Partitions / 2);
             Assert.Equal(Enumerable.Range(0, Partitions), first.Owned.Concat(second.Owned).Order());
             Assert.Equal(second.Owned, first.Taken);
         }
 
-        await UntilAsync(() => first.Owned.Count == Partitions);
+        await Wait.UntilAsync(() => first.Owned.Count == Partitions);
         Assert.Equal(Partitions / 2, first.Taken.Count);
-    }
-
-    private static async Task UntilAsync(Func<bool> condition)
-    {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!condition())
-            await Task.Delay(50, patience.Token);
     }
 
     private static string[] Expected(int round) =>
@@ -118,7 +108,7 @@ public abstract class ConsumerGroups : IAsyncLifetime
             consumer.Subscribe("t");
             var values = new List<string>();
             var clock = System.Diagnostics.Stopwatch.StartNew();
-            while (values.Count < count && clock.Elapsed < StockClient.Patience)
+            while (values.Count < count && clock.Elapsed < Wait.Patience)
             {
                 if (consumer.Consume(TimeSpan.FromSeconds(1)) is { } result)
                 {

@@ -1,7 +1,5 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 

@@ -1,6 +1,4 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 

@@ -1,6 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Groups;
 
 /// <summary>

@@ -3,8 +3,6 @@ using System.Diagnostics;
 using System.Globalization;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Groups;
 
@@ -18,8 +16,6 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     public const string Shared = "RUNNING active=2 standby=1 located=4";
 
     private const int WordKinds = 7;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("logcluster-streams-");
     private readonly Dictionary<int, MemberProcess> _instances = [];
@@ -63,7 +59,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         );
         _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
         // Makes the cluster create the topic of the offsets.
-        _consumer.Committed(StockClient.Patience);
+        _consumer.Committed(Wait.Patience);
     }
 
     /// <summary>An instance that ran before finds its state directory again.</summary>
@@ -152,9 +148,9 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
 
     private async Task UntilAsync(string goal, Func<bool> isReached, bool writes)
     {
-        for (var watch = Stopwatch.StartNew(); !isReached(); await Task.Delay(50))
+        for (var watch = Stopwatch.StartNew(); !isReached(); await RealTime.PassAsync(50))
         {
-            if (watch.Elapsed > Patience)
+            if (watch.Elapsed > Wait.LongPatience)
                 Assert.Fail(
                     $"Waited for {goal}:\n{string.Join('\n', _instances.Select(one => $"{_states[one.Key]}\n{one.Value.Errors}"))}"
                 );

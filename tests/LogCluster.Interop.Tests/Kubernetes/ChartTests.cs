@@ -1,6 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>What the chart makes of its values, without a Kubernetes.</summary>

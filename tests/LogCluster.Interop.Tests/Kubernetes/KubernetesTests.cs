@@ -2,7 +2,6 @@ using System.Text;
 using System.Text.Json;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Mixed;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Kubernetes;
 
@@ -482,9 +481,9 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         }
 
         await copy.InstallAsync("--wait=false", "--no-hooks");
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!(await Helm.Kubectl("logs", "copy-0").TryAsync()).Output.Contains("looks like a copy", StringComparison.Ordinal))
-            await Task.Delay(500, patience.Token);
+        await Wait.ForAsync(Helm.Kubectl("logs", "copy-0").TryAsync, logs =>
+            logs.Output.Contains("looks like a copy", StringComparison.Ordinal)
+        );
         await copy.UninstallAsync();
 
         await copy.InstallAsync("--set", "persistence.restoreBackup=true");
@@ -512,21 +511,16 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
             "jsonpath={.spec.hostPath.path}"
         );
 
-    private static async Task VotersAsync(Release release, params int[] expected)
-    {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (true)
-        {
-            var quorum = JsonDocument
-                .Parse(await release.LogctlAsync("quorum", "describe", "-o", "json"))
-                .RootElement.EnumerateArray()
-                .Where(node => node.GetProperty("role").GetString() != "observer")
-                .Select(node => node.GetProperty("node").GetInt32())
-                .Order()
-                .ToList();
-            if (quorum.SequenceEqual(expected))
-                return;
-            await Task.Delay(500, patience.Token);
-        }
-    }
+    private static Task VotersAsync(Release release, params int[] expected) =>
+        Wait.ForAsync(
+            () => release.LogctlAsync("quorum", "describe", "-o", "json"),
+            quorum =>
+                JsonElement
+                    .Parse(quorum)
+                    .EnumerateArray()
+                    .Where(node => node.GetProperty("role").GetString() != "observer")
+                    .Select(node => node.GetProperty("node").GetInt32())
+                    .Order()
+                    .SequenceEqual(expected)
+        );
 }

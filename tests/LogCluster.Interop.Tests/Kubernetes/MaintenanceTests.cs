@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using LogCluster.Interop.Mixed;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Kubernetes;
 

@@ -1,5 +1,3 @@
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Kubernetes;
 

@@ -1,5 +1,3 @@
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>The chart as Argo CD and kustomize render it: without a cluster, and each time as the first revision.</summary>

@@ -1,5 +1,4 @@
 using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Matrix;
 

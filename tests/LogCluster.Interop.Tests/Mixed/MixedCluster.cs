@@ -2,10 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -41,7 +38,7 @@ internal sealed class MixedCluster : IAsyncDisposable
     public static async Task<MixedCluster> StartAsync(string? kafkaScript, string? release, NodeProgram[] programs)
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-mixed-").FullName;
-        int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => BrokerProcess.FreePort())];
+        int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => Ports.Free())];
         var voters = string.Join(
             ',',
             controllers.Select((port, i) => string.Create(CultureInfo.InvariantCulture, $"{i + 1}@127.0.0.1:{port}"))
@@ -51,7 +48,7 @@ internal sealed class MixedCluster : IAsyncDisposable
             [
                 .. Enumerable
                     .Range(1, Count)
-                    .Select(id => new MixedNode(id, BrokerProcess.FreePort(), Path.Combine(directory, $"{id}"))
+                    .Select(id => new MixedNode(id, Ports.Free(), Path.Combine(directory, $"{id}"))
                     {
                         KafkaScript = kafkaScript,
                         Release = release,
@@ -76,8 +73,7 @@ internal sealed class MixedCluster : IAsyncDisposable
     private async Task CreateTopicAsync()
     {
         using var admin = StockClient.Admin(Bootstrap);
-        while (admin.GetMetadata(StockClient.Patience).Brokers.Count < Count)
-            await Task.Delay(100);
+        await Wait.UntilAsync(() => admin.GetMetadata(Wait.Patience).Brokers.Count == Count);
         await admin.CreateTopicsAsync([
             new TopicSpecification
             {
@@ -93,13 +89,13 @@ internal sealed class MixedCluster : IAsyncDisposable
     public async Task AllInSyncAsync(MixedNode? except = null)
     {
         using var admin = StockClient.Admin(Nodes.First(node => node != except).Bootstrap);
-        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-        while (
-            !admin
-                .GetMetadata(StockClient.Patience)
-                .Topics.All(topic => topic.Partitions.All(partition => partition.InSyncReplicas.Length == partition.Replicas.Length))
-        )
-            await Task.Delay(200, patience.Token);
+        await Wait.UntilAsync(
+            () =>
+                admin
+                    .GetMetadata(Wait.Patience)
+                    .Topics.All(topic => topic.Partitions.All(partition => partition.InSyncReplicas.Length == partition.Replicas.Length)),
+            patience: Wait.LongPatience
+        );
     }
 
     /// <summary>Makes a node the preferred leader of every partition, and elects it with Kafka's own programs.</summary>
@@ -133,27 +129,19 @@ internal sealed class MixedCluster : IAsyncDisposable
     public async Task LedByAsync(string topic, MixedNode leader)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        while (!admin.GetMetadata(topic, StockClient.Patience).Topics.Single().Partitions.All(partition => partition.Leader == leader.Id))
-            await Task.Delay(100, patience.Token);
+        await Wait.UntilAsync(() =>
+            admin.GetMetadata(topic, Wait.Patience).Topics.Single().Partitions.All(partition => partition.Leader == leader.Id)
+        );
     }
 
     /// <summary>Raises kraft.version to 1 with Kafka's own program, as soon as every voter has registered with the leader.</summary>
     public async Task UpgradeQuorumAsync()
     {
-        var said = "";
-        for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; )
-        {
-            var (exitCode, output, errors) = await KafkaTools
-                .Run("features", "--bootstrap-server", Bootstrap, "upgrade", "--feature", "kraft.version=1")
-                .TryAsync();
-            if (exitCode == 0)
-                return;
-            said = output + errors;
-            Assert.Contains("not all of the voters support it", said, StringComparison.Ordinal);
-        }
-
-        Assert.Fail(said);
+        var upgrade = KafkaTools.Run("features", "--bootstrap-server", Bootstrap, "upgrade", "--feature", "kraft.version=1");
+        var (exitCode, output, errors) = await Wait.ForAsync(upgrade.TryAsync, result =>
+            !(result.Output + result.Errors).Contains("not all of the voters support it", StringComparison.Ordinal)
+        );
+        Assert.True(exitCode == 0, output + errors);
     }
 
     /// <summary>The directories of the voters, ordered by node; none for static voters.</summary>
@@ -183,13 +171,15 @@ internal sealed class MixedCluster : IAsyncDisposable
                 .SelectMany(File.ReadAllBytes),
         ];
 
-    /// <summary>The sum over all partitions.</summary>
-    public long EndOffset()
+    public long EndOffset() => EndOffsetOf(Bootstrap);
+
+    /// <summary>The sum of the end offsets of all partitions of the topic.</summary>
+    public static long EndOffsetOf(string bootstrap)
     {
-        using var consumer = StockClient.Consumer(Bootstrap, Topic);
+        using var consumer = StockClient.Consumer(bootstrap, Topic);
         return Enumerable
             .Range(0, Partitions)
-            .Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), StockClient.Patience).High.Value);
+            .Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), Wait.Patience).High.Value);
     }
 
     public async ValueTask DisposeAsync()

@@ -1,7 +1,6 @@
 using System.Text;
 using Confluent.Kafka.Admin;
 using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -15,8 +14,6 @@ public sealed class MixedCompactionTests
 
     /// <summary>All that the sealed segments have is older than the last value of its key.</summary>
     private const int CompactedMax = SegmentBytes / ValueBytes + Keys;
-
-    private static readonly TimeSpan CompactionPatience = TimeSpan.FromMinutes(2);
 
     [KafkaToolsFact]
     public async Task Each_program_copies_what_the_other_has_compacted()
@@ -74,18 +71,14 @@ public sealed class MixedCompactionTests
             );
     }
 
-    private static async Task CompactedAsync(string bootstrap, string topic)
-    {
-        using var patience = new CancellationTokenSource(CompactionPatience);
-        while (Read(bootstrap, topic).Count > CompactedMax)
-            await Task.Delay(1_000, patience.Token);
-    }
+    private static Task CompactedAsync(string bootstrap, string topic) =>
+        Wait.UntilAsync(() => Read(bootstrap, topic).Count <= CompactedMax, patience: Wait.LongPatience);
 
     private static List<(string Key, string Round)> Read(string bootstrap, string topic)
     {
         using var consumer = StockClient.Consumer(bootstrap, topic, reportsEnds: true);
         var records = new List<(string, string)>();
-        while (consumer.Consume(StockClient.Patience) is { IsPartitionEOF: false } record)
+        while (consumer.Consume(Wait.Patience) is { IsPartitionEOF: false } record)
             records.Add((Encoding.UTF8.GetString(record.Message.Key), Encoding.UTF8.GetString(record.Message.Value).Split(' ')[0]));
         return records;
     }

@@ -1,9 +1,7 @@
 using System.Text.Json;
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Groups;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -32,7 +30,7 @@ public sealed class MixedCoordinatorTests
             var before = await group.UntilStableAsync(types);
             await cluster.CoordinateOnAsync(node);
             // Every member sends a heartbeat meanwhile, which would begin a rebalance if the coordinator saw a difference.
-            await Task.Delay(TimeSpan.FromSeconds(6));
+            await group.UntilMoreIsCommittedAsync(TimeSpan.FromSeconds(6));
             var after = await group.UntilStableAsync(types);
             Assert.Equal(before.Select(Owner), after.Select(Owner), StringComparer.Ordinal);
             // The programs hash the metadata of topics differently, which costs one epoch.

@@ -1,6 +1,3 @@
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Mixed;
 
 [Trait("Category", "Long")]

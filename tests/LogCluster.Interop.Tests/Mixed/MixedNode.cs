@@ -1,7 +1,3 @@
-using System.Diagnostics;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>
@@ -10,13 +6,9 @@ namespace LogCluster.Interop.Mixed;
 /// </summary>
 internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisposable
 {
-    private static readonly TimeSpan StartPatience = TimeSpan.FromMinutes(3);
     private const string DirectoryIdKey = "directory.id=";
 
-    private static readonly TimeSpan StopPatience = TimeSpan.FromMinutes(2);
-
-    private readonly List<string> _lines = [];
-    private Process? _process;
+    private NodeProcess? _process;
 
     public int Id => id;
 
@@ -77,78 +69,27 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     }
 
     /// <summary>Completes when the node is ready.</summary>
-    public async Task StartAsync(NodeProgram program)
+    public Task StartAsync(NodeProgram program)
     {
-        var ready = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var sign = program == NodeProgram.Kafka ? "Kafka Server started" : " is ready on ";
-        _process = Process.Start(StartInfo(program))!;
-        _process.OutputDataReceived += (_, line) => Add(line.Data, sign, ready);
-        _process.ErrorDataReceived += (_, line) => Add(line.Data, sign, ready);
-        _process.BeginOutputReadLine();
-        _process.BeginErrorReadLine();
-        var first = await Task.WhenAny(ready.Task, _process.WaitForExitAsync(), Task.Delay(StartPatience));
-        Assert.True(first == ready.Task, $"node {id} did not become ready as {program}:\n{string.Join('\n', LastLines)}");
+        _process?.Dispose();
+        _process = new NodeProcess(
+            program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile]
+        );
+        return _process.ReadyAsync();
     }
 
     private string[] KafkaCommand(string program, params string[] args) =>
         KafkaScript is null
             ? KafkaTools.NodeCommand(program, args)
-            : ["env", "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", KafkaScript, program, .. args];
+            : ["env", "KAFKA_HEAP_OPTS=-Xmx256m", "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", KafkaScript, program, .. args];
 
-    private ProcessStartInfo StartInfo(NodeProgram program)
+    /// <summary>Sends SIGTERM. The node must stop in time.</summary>
+    public Task StopAsync() => _process!.StopAsync();
+
+    public ValueTask DisposeAsync()
     {
-        var command =
-            program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile];
-        var start = new ProcessStartInfo(command[0], command[1..])
-        {
-            UseShellExecute = false,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        start.Environment["KAFKA_HEAP_OPTS"] = "-Xmx256m";
-        return start;
-    }
-
-    /// <summary>Sends SIGTERM. The node must stop cleanly in time.</summary>
-    public async Task StopAsync()
-    {
-        Signals.Send(_process!.Id, Signals.Terminate);
-        await Task.WhenAny(_process.WaitForExitAsync(), Task.Delay(StopPatience));
-        Assert.True(_process.HasExited, $"node {id} did not stop:\n{string.Join('\n', LastLines)}");
-        _process.Dispose();
-        _process = null;
-    }
-
-    private IEnumerable<string> LastLines
-    {
-        get
-        {
-            lock (_lines)
-                return [.. _lines.TakeLast(20)];
-        }
-    }
-
-    private void Add(string? line, string sign, TaskCompletionSource ready)
-    {
-        if (line is null)
-            return;
-        lock (_lines)
-            _lines.Add(line);
-        if (line.Contains(sign, StringComparison.Ordinal))
-            ready.TrySetResult();
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        if (_process is null)
-            return;
-        if (!_process.HasExited)
-        {
-            _process.Kill(entireProcessTree: true);
-            await _process.WaitForExitAsync();
-        }
-
-        _process.Dispose();
+        _process?.Dispose();
+        return default;
     }
 }
 

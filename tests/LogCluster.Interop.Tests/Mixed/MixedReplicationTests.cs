@@ -1,12 +1,8 @@
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>Nodes of Apache Kafka and LogCluster replicate each other's partitions.</summary>
 public sealed class MixedReplicationTests
 {
-    private static readonly TimeSpan UnderLoad = TimeSpan.FromSeconds(3);
-
     [KafkaToolsFact]
     public async Task Replicas_are_equal_under_every_leader()
     {
@@ -15,7 +11,7 @@ public sealed class MixedReplicationTests
         foreach (var leader in cluster.Nodes.Reverse().Concat([cluster.Nodes[2]]))
         {
             await cluster.LeadAllFromAsync(leader);
-            await Task.Delay(UnderLoad);
+            await application.WaitForProgressAsync();
         }
 
         await application.CompleteAsync();

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Processes;
 using LogCluster.Interop.Transactions;
 using Xunit.Abstractions;
 
@@ -8,8 +7,6 @@ namespace LogCluster.Interop.Mixed;
 [Trait("Category", "Long")]
 public sealed class MixedRollTests(ITestOutputHelper output)
 {
-    private static readonly TimeSpan UnderLoad = TimeSpan.FromSeconds(3);
-
     [KafkaToolsFact]
     public async Task A_cluster_of_Kafka_is_rolled_to_LogCluster_and_back_under_load()
     {
@@ -26,7 +23,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
                 await cluster.AllInSyncAsync(except: node);
             }
 
-            await Task.Delay(UnderLoad);
+            await application.WaitForProgressAsync();
         }
 
         await pipelines.CompleteAsync();

@@ -1,5 +1,4 @@
 using LogCluster.Interop.Groups;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 

@@ -1,5 +1,4 @@
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Mixed;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -12,6 +11,7 @@ internal sealed class RunningApplication : IAsyncDisposable
 {
     private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(10);
     private const int RecordsPerBeat = 5;
+    private const int ProgressRecords = 500;
 
     private readonly CancellationTokenSource _stopProducing = new();
     private readonly CancellationTokenSource _stopConsuming = new();
@@ -22,6 +22,7 @@ internal sealed class RunningApplication : IAsyncDisposable
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
     private readonly HashSet<int> _unacknowledged = [];
     private readonly HashSet<int> _mayBeDoubled = [];
+    private readonly string _bootstrap;
     private readonly Task _producing;
     private readonly Task _consuming;
     private int _sent;
@@ -29,6 +30,7 @@ internal sealed class RunningApplication : IAsyncDisposable
     /// <param name="protocols">A group for each; one classic group by default.</param>
     public RunningApplication(string bootstrap, params GroupProtocol[] protocols)
     {
+        _bootstrap = bootstrap;
         _producing = Task.Run(() => ProduceAsync(bootstrap));
         _groups = protocols
             .DefaultIfEmpty(GroupProtocol.Classic)
@@ -66,7 +68,7 @@ internal sealed class RunningApplication : IAsyncDisposable
                 pending.Add(SendAsync(producer, number));
             }
 
-            await Task.Delay(Pace);
+            await RealTime.PassAsync(Pace);
             pending.RemoveAll(task => task.IsCompleted);
         }
 
@@ -143,13 +145,21 @@ internal sealed class RunningApplication : IAsyncDisposable
             seen[number] = [.. seen.GetValueOrDefault(number, []), offset];
     }
 
+    /// <summary>How many offsets the slowest group has read.</summary>
     private int SeenCount
     {
         get
         {
             lock (_lock)
-                return _groups.Values.Min(seen => seen.Count);
+                return _groups.Values.Min(seen => seen.Values.Sum(offsets => offsets.Distinct().Count()));
         }
+    }
+
+    /// <summary>Completes when every group has read some hundred records that are not sent yet.</summary>
+    public Task WaitForProgressAsync()
+    {
+        var wanted = Sent + ProgressRecords;
+        return Wait.UntilAsync(() => SeenCount >= wanted, patience: Wait.LongPatience);
     }
 
     /// <summary>
@@ -159,14 +169,9 @@ internal sealed class RunningApplication : IAsyncDisposable
     {
         await _stopProducing.CancelAsync();
         await _producing;
-        using (var patience = new CancellationTokenSource(StockClient.Patience))
-        {
-            while (SeenCount < Sent && !patience.IsCancellationRequested)
-                await Task.Delay(100);
-        }
-
-        // Duplicates would arrive after the last record.
-        await Task.Delay(TimeSpan.FromSeconds(1));
+        // Duplicates may follow the last record, so each group reads up to the end of the log.
+        var endOffset = MixedCluster.EndOffsetOf(_bootstrap);
+        await Wait.IsReachedAsync(() => Task.FromResult(SeenCount >= endOffset), Wait.Patience);
         await _stopConsuming.CancelAsync();
         await _consuming;
         Assert.Empty(_errors);

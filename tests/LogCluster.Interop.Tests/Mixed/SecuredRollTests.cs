@@ -1,10 +1,6 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Groups;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
-using LogCluster.Interop.Queues;
 using LogCluster.Interop.Transactions;
 
 namespace LogCluster.Interop.Mixed;
@@ -126,7 +122,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await transactions.CompleteAsync();
         await application.CompleteAsync();
         // Kafka 4.3 has no dead letters, so only the accepted records can be followed there.
-        var letters = kafkaScript is null ? await queue.DrainAsync(clients, jobs, StockClient.Patience) : [];
+        var letters = kafkaScript is null ? await queue.DrainAsync(clients, jobs, Wait.Patience) : [];
         Assert.Empty(
             QueueApplication.Violations(
                 jobs.Where(job => kafkaScript is null || QueueApplication.VerdictOf(job) == Verdict.Accept),
@@ -140,9 +136,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         {
             jobs.AddRange(Enumerable.Range(jobs.Count, 100).Select(number => $"{number}"));
             await Task.WhenAll(jobs[^100..].Select(job => producer.ProduceAsync(QueueApplication.Topic, new() { Value = job })));
-            using var patience = new CancellationTokenSource(2 * StockClient.Patience);
-            while (!queue.Seen.Any(seen => seen.Record.Value == jobs[^1]))
-                await Task.Delay(100, patience.Token);
+            await Wait.UntilAsync(() => queue.Seen.Any(seen => seen.Record.Value == jobs[^1]), patience: Wait.LongPatience);
             await streams.RunUntilAsync(WordCount.Alone);
         }
     }
@@ -211,7 +205,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
     private string All(string listener) => string.Join(',', _nodes.Select(node => $"127.0.0.1:{PortOf(node.Id, listener)}"));
 
     private int PortOf(int node, string listener) =>
-        _ports.TryGetValue((node, listener), out var port) ? port : _ports[(node, listener)] = BrokerProcess.FreePort();
+        _ports.TryGetValue((node, listener), out var port) ? port : _ports[(node, listener)] = Ports.Free();
 
     public async Task DisposeAsync()
     {

@@ -3,11 +3,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Kubernetes;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Monitoring;
 
@@ -28,8 +24,8 @@ public sealed partial class AlertTests
     {
         var rules = await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml"));
         using var disk = new GrowingDirectory();
-        var expiringPort = BrokerProcess.FreePort();
-        int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
+        var expiringPort = Ports.Free();
+        int[] ports = [Ports.Free(), Ports.Free(), Ports.Free()];
         await using var cluster = await BrokerCluster.StartAsync(3, id =>
             [
                 $"logcluster.http.listener=127.0.0.1:{ports[id - 1]}",
@@ -110,7 +106,7 @@ public sealed partial class AlertTests
         certificates.Add("mine-short-lived", expiresInDays: 6, renewsInDays: 4);
         certificates.Add("mine-never-issued", expiresInDays: null, renewsInDays: null);
         certificates.Add("other", expiresInDays: 1, renewsInDays: -29);
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var otherCluster = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         await using var prometheus = await PrometheusProcess.StartAsync([port, certificates.Port], Shorten(rules));
 
@@ -192,7 +188,7 @@ public sealed partial class AlertTests
                 while (!stop.IsCancellationRequested)
                 {
                     producer.Produce("orders", new() { Value = "an order" });
-                    await Task.Delay(20, CancellationToken.None);
+                    await RealTime.PassAsync(20);
                 }
             },
             CancellationToken.None
@@ -274,7 +270,7 @@ public sealed partial class AlertTests
                     {
                         await file.WriteAsync(new byte[BytesPerStep], CancellationToken.None);
                         await file.FlushAsync(CancellationToken.None);
-                        await Task.Delay(250, CancellationToken.None);
+                        await RealTime.PassAsync(250);
                     }
                 },
                 CancellationToken.None

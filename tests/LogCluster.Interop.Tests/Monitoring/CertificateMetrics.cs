@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Interop.Monitoring;
 
@@ -21,7 +20,7 @@ internal sealed class CertificateMetrics : IAsyncDisposable
         _serving = ServeAsync();
     }
 
-    public int Port { get; } = BrokerProcess.FreePort();
+    public int Port { get; } = Ports.Free();
 
     /// <summary>Both times are null for a certificate that was never issued.</summary>
     public void Add(string name, int? expiresInDays, int? renewsInDays) =>

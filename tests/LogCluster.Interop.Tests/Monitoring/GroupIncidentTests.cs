@@ -2,10 +2,7 @@ using System.Diagnostics;
 using System.Text.Json;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Monitoring;
 
@@ -44,7 +41,7 @@ public sealed class GroupIncidentTests
     [Fact]
     public async Task Each_incident_raises_its_alert_and_no_other()
     {
-        int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
+        int[] ports = [Ports.Free(), Ports.Free(), Ports.Free()];
         await using var cluster = await BrokerCluster.StartAsync(
             3,
             id => [$"logcluster.http.listener=127.0.0.1:{ports[id - 1]}"],
@@ -104,18 +101,18 @@ public sealed class GroupIncidentTests
         }
     }
 
-    private static async Task UntilAsync(IEnumerable<string> expected, Func<Task<IEnumerable<string>>> look)
+    private static Task UntilAsync(IEnumerable<string> expected, Func<Task<IEnumerable<string>>> look)
     {
-        for (var watch = Stopwatch.StartNew(); ; await Task.Delay(2_000))
-        {
-            var seen = (await look()).ToHashSet(StringComparer.Ordinal);
-            if (seen.SetEquals(expected))
-                return;
-            Assert.True(
-                watch.Elapsed < TimeSpan.FromMinutes(3),
-                $"missing: {string.Join(", ", expected.Except(seen))}; unexpected: {string.Join(", ", seen.Except(expected))}"
-            );
-        }
+        HashSet<string> seen = [];
+        return Wait.UntilAsync(
+            async () =>
+            {
+                seen = [.. await look()];
+                return seen.SetEquals(expected);
+            },
+            () => $"missing: {string.Join(", ", expected.Except(seen))}; unexpected: {string.Join(", ", seen.Except(expected))}",
+            Wait.LongPatience
+        );
     }
 
     private async Task PrepareAsync(IProducer<Null, string> transactions)
@@ -135,11 +132,11 @@ public sealed class GroupIncidentTests
                 producer.Produce(topic, new() { Value = "old", Timestamp = new(DateTime.UtcNow.AddHours(-ageHours)) });
         }
 
-        Assert.Equal(0, producer.Flush(StockClient.Patience));
-        transactions.InitTransactions(StockClient.Patience);
+        Assert.Equal(0, producer.Flush(Wait.Patience));
+        transactions.InitTransactions(Wait.Patience);
         transactions.BeginTransaction();
         await transactions.ProduceAsync("aborted", new() { Value = "never" });
-        transactions.AbortTransaction(StockClient.Patience);
+        transactions.AbortTransaction(Wait.Patience);
         transactions.BeginTransaction();
         await transactions.ProduceAsync("blocked", new() { Value = "open" });
         foreach (var (group, _, _) in Expected)
@@ -156,7 +153,7 @@ public sealed class GroupIncidentTests
         foreach (var group in new[] { "slow", "skewed", "recovering" })
             yield return Member(group, (consumer, read) =>
             {
-                Thread.Sleep(group == "recovering" ? 20 : 500);
+                RealTime.Pass(group == "recovering" ? 20 : 500);
                 consumer.StoreOffset(read);
             });
         foreach (var group in new[] { "partly", "orders-retry-600000" })
@@ -170,7 +167,7 @@ public sealed class GroupIncidentTests
         yield return Member("hung", (_, _) =>
         {
             while (!_isOver)
-                Thread.Sleep(100);
+                RealTime.Pass(100);
         });
         yield return Member("crashing", (consumer, read) =>
             consumer.StoreOffset(read.Offset < 5 ? read : throw new InvalidDataException())
@@ -182,7 +179,7 @@ public sealed class GroupIncidentTests
     private void Produce()
     {
         using var producer = StockClient.Producer(_bootstrap);
-        for (; !_isOver; Thread.Sleep(250))
+        for (; !_isOver; RealTime.Pass(250))
         {
             foreach (
                 var topic in Expected
@@ -246,7 +243,7 @@ public sealed class GroupIncidentTests
         Task.Factory.StartNew(
             () =>
             {
-                for (; !_isOver; Thread.Sleep(1_500))
+                for (; !_isOver; RealTime.Pass(1_500))
                     run();
             },
             CancellationToken.None,

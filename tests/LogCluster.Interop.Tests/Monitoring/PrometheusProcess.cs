@@ -1,18 +1,15 @@
 using System.Diagnostics;
 using System.Text.Json;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Monitoring;
 
 /// <summary>Debian's Prometheus, which scrapes and evaluates every second. Disposing kills it.</summary>
 internal sealed class PrometheusProcess : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
     private static readonly HttpClient Http = new();
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-prometheus-").FullName;
-    private readonly int _port = BrokerProcess.FreePort();
+    private readonly int _port = Ports.Free();
     private Process? _process;
 
     private PrometheusProcess() { }
@@ -67,15 +64,8 @@ internal sealed class PrometheusProcess : IAsyncDisposable
     /// <summary>Completes when each query returns something.</summary>
     public async Task UntilDataAsync(IEnumerable<string> queries)
     {
-        var clock = Stopwatch.StartNew();
         foreach (var query in queries)
-        {
-            while (!await HasDataAsync(query))
-            {
-                Assert.True(clock.Elapsed < Patience, $"No data after {Patience.TotalSeconds} s: {query}");
-                await Task.Delay(200);
-            }
-        }
+            await Wait.UntilAsync(() => HasDataAsync(query), patience: Wait.LongPatience, goal: query);
     }
 
     private async Task<bool> HasDataAsync(string query)

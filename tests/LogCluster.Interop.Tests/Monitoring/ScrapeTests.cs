@@ -1,7 +1,5 @@
 using System.Diagnostics;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 using Xunit.Abstractions;
 
 namespace LogCluster.Interop.Monitoring;
@@ -20,7 +18,7 @@ public sealed class ScrapeTests(ITestOutputHelper output)
     [Fact]
     public async Task A_scrape_with_ten_thousand_partitions_takes_less_than_100_ms_and_5_MB()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync(
             $"logcluster.http.listener=127.0.0.1:{port}",
             $"logcluster.metrics.topics.max={Topics}"

@@ -1,7 +1,5 @@
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -19,12 +17,12 @@ public sealed class ClusterTests
         using var load = await RecordLoad.StartAsync(cluster.Bootstrap, Topic);
         foreach (var node in cluster.Nodes)
         {
-            await Task.Delay(500);
+            await load.WaitForProgressAsync();
             if (isKilled)
                 await node.KillAsync();
             else
                 Assert.Equal(0, (await node.TerminateAsync()).ExitCode);
-            await Task.Delay(1_000);
+            await RealTime.PassAsync(1_000);
             await node.StartAgainAsync();
             await load.InSyncAsync();
         }
@@ -36,14 +34,14 @@ public sealed class ClusterTests
     [Fact]
     public async Task New_nodes_create_a_cluster_by_themselves()
     {
-        int[] ports = [BrokerProcess.FreePort(), BrokerProcess.FreePort(), BrokerProcess.FreePort()];
+        int[] ports = [Ports.Free(), Ports.Free(), Ports.Free()];
         var controllers = string.Join(',', ports.Select(port => $"127.0.0.1:{port}"));
         var nodes = ports
             .Select(
                 (port, index) =>
                     BrokerProcess.Create(
                         $"node.id={index + 1}",
-                        $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}",
+                        $"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()},CONTROLLER://127.0.0.1:{port}",
                         "controller.listener.names=CONTROLLER",
                         $"controller.quorum.bootstrap.servers={controllers}",
                         "controller.quorum.auto.join.enable=true",
@@ -80,7 +78,7 @@ public sealed class ClusterTests
                     ReplicationFactor = 3,
                 },
             ]);
-            var topic = admin.GetMetadata($"by-{node.Port}", StockClient.Patience).Topics.Single();
+            var topic = admin.GetMetadata($"by-{node.Port}", Wait.Patience).Topics.Single();
             Assert.All(topic.Partitions, partition => Assert.Equal([1, 2, 3], partition.Replicas.Order()));
         }
     }

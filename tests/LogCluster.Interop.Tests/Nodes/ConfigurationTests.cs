@@ -1,5 +1,3 @@
-using LogCluster.Interop.Brokers;
-
 namespace LogCluster.Interop.Nodes;
 
 /// <summary>The sources of the configuration, and the errors in it.</summary>

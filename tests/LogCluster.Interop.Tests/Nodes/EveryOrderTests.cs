@@ -1,4 +1,3 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Nodes;
@@ -34,7 +33,7 @@ public sealed class EveryOrderTests
             await killed.StartAgainAsync();
             await load.InSyncAsync();
             paused.Pause();
-            await Task.Delay(Pause);
+            await RealTime.PassAsync(Pause);
             paused.Resume();
             await load.WaitForProgressAsync();
             await load.InSyncAsync();

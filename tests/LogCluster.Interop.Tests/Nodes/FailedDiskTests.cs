@@ -1,7 +1,4 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using Xunit.Abstractions;
 
@@ -13,7 +12,6 @@ public sealed class GracefulStopTests(ITestOutputHelper output)
 {
     private const string Topic = "t";
     private static readonly TimeSpan UnavailableMax = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Settle = TimeSpan.FromSeconds(1);
 
     [Fact]
     public async Task A_clean_stop_causes_no_error_and_a_short_gap()
@@ -26,13 +24,13 @@ public sealed class GracefulStopTests(ITestOutputHelper output)
         {
             for (var id = 1; id <= 3; id++)
             {
-                await Task.Delay(Settle);
+                await probe.WaitForProgressAsync();
                 await BrokerCluster.InSyncAsync(cluster.Nodes[id - 1]);
                 var isLed = probe.Leader == id;
                 led += isLed ? 1 : 0;
                 probe.Take();
                 Assert.Equal(0, (await cluster.Nodes[id - 1].TerminateAsync()).ExitCode);
-                await Task.Delay(Settle);
+                await probe.WaitForProgressAsync();
                 var (gap, refusals, faults) = probe.Take();
                 output.WriteLine(
                     $"node {id}, which {(isLed ? "led" : "followed")}: "

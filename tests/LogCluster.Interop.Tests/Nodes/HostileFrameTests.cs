@@ -1,14 +1,13 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Nodes;
 
 /// <summary>An invalid frame closes its own connection and writes one line to the log, but has no other effect.</summary>
 public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<BrokerFixture>
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    /// <summary>Less than the time after which a node closes any connection that stalls.</summary>
+    private static readonly TimeSpan CloseTimeMax = TimeSpan.FromSeconds(10);
 
     public static TheoryData<string, byte[]> Frames =>
         new()
@@ -41,8 +40,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
 
         await bystander.ProduceAsync(topic, new() { Value = "after" });
         // The node writes its log in the background, after it has closed the connection.
-        for (var end = DateTime.UtcNow + Patience; Lines.Length == before && DateTime.UtcNow < end; )
-            await Task.Delay(20);
+        await Wait.UntilAsync(() => Lines.Length > before);
         var line = Assert.Single(Lines[before..]);
         Assert.Contains("Closing the connection of 127.0.0.1:", line, StringComparison.Ordinal);
         Assert.Equal(["before", "after"], StockClient.Values(fixture.Bootstrap, topic, 2));
@@ -72,7 +70,7 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
     /// <summary>The node may respond before it closes the connection.</summary>
     private static async Task<bool> IsClosedAsync(TcpClient client)
     {
-        using var limit = new CancellationTokenSource(Patience);
+        using var limit = new CancellationTokenSource(CloseTimeMax);
         var buffer = new byte[1_000];
         try
         {

@@ -1,8 +1,5 @@
 using System.Net;
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -14,7 +11,7 @@ public sealed class HttpTests
     [Fact]
     public async Task A_node_reports_its_health()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         var root = $"http://127.0.0.1:{port}";
         Assert.Equal("{\"live\":true}\n", await Http.GetStringAsync($"{root}/health/live"));
@@ -34,7 +31,7 @@ public sealed class HttpTests
     [Fact]
     public async Task Silent_connections_do_not_fail_a_probe()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         var silent = Enumerable.Range(0, 200).Select(_ => new System.Net.Sockets.TcpClient("127.0.0.1", port)).ToList();
         Assert.Equal("{\"live\":true}\n", await Http.GetStringAsync($"http://127.0.0.1:{port}/health/live"));
@@ -44,7 +41,7 @@ public sealed class HttpTests
     [Fact]
     public async Task Metrics_count_client_requests_and_pass_promtool()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync(
             $"logcluster.http.listener=127.0.0.1:{port}",
             "logcluster.metrics.topics.max=1"
@@ -72,7 +69,7 @@ public sealed class HttpTests
     [Fact]
     public async Task Groups_and_their_lag_are_reported()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync($"logcluster.http.listener=127.0.0.1:{port}");
         var root = $"http://127.0.0.1:{port}";
         Assert.Equal("{\"groups\":[]}\n", await Http.GetStringAsync($"{root}/groups"));
@@ -100,7 +97,7 @@ public sealed class HttpTests
     [Fact]
     public async Task Transactions_are_counted_and_the_log_names_one_that_timed_out()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         await using var broker = await BrokerProcess.StartAsync(
             $"logcluster.http.listener=127.0.0.1:{port}",
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=200"
@@ -113,21 +110,20 @@ public sealed class HttpTests
                 TransactionTimeoutMs = 8_000,
             }
         ).SetLogHandler((_, _) => { }).Build();
-        producer.InitTransactions(StockClient.Patience);
+        producer.InitTransactions(Wait.Patience);
         producer.BeginTransaction();
         await producer.ProduceAsync("copies", new() { Value = "committed" });
-        producer.CommitTransaction(StockClient.Patience);
+        producer.CommitTransaction(Wait.Patience);
         producer.BeginTransaction();
         await producer.ProduceAsync("copies", new() { Value = "late" });
         var metrics = await Http.GetStringAsync($"http://127.0.0.1:{port}/metrics");
         Assert.Contains("logcluster_transactions{state=\"Ongoing\"} 1\n", metrics, StringComparison.Ordinal);
         Assert.Contains("logcluster_transactions_ended_total{result=\"Committed\"} 1\n", metrics, StringComparison.Ordinal);
         Assert.DoesNotContain("logcluster_transaction_oldest_duration_seconds 0\n", metrics, StringComparison.Ordinal);
-        while (!metrics.Contains("logcluster_transactions_ended_total{result=\"TimedOut\"} 1\n", StringComparison.Ordinal))
-        {
-            await Task.Delay(100);
-            metrics = await Http.GetStringAsync($"http://127.0.0.1:{port}/metrics");
-        }
+        await Wait.ForAsync(
+            () => Http.GetStringAsync($"http://127.0.0.1:{port}/metrics"),
+            text => text.Contains("logcluster_transactions_ended_total{result=\"TimedOut\"} 1\n", StringComparison.Ordinal)
+        );
 
         // The line may still be on its way, and a stop reads the output to its end.
         await broker.TerminateAsync();

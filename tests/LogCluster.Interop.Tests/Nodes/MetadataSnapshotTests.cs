@@ -1,7 +1,5 @@
 using System.Globalization;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -28,11 +26,11 @@ public sealed class MetadataSnapshotTests
         await away.KillAsync();
         await CreateAsync(cluster.Nodes[0].Bootstrap, "meanwhile");
         var reached = await QuorumText.HighWatermarkAsync(cluster);
-        for (var end = DateTime.UtcNow.AddSeconds(60); others.Exists(node => FirstOffset(node) <= reached); await Task.Delay(200))
+        await Wait.UntilAsync(async () =>
         {
-            Assert.True(DateTime.UtcNow < end, "no node deleted the start of its log");
             await CreateAsync(cluster.Nodes[0].Bootstrap, $"more-{Guid.NewGuid():N}");
-        }
+            return others.TrueForAll(node => FirstOffset(node) > reached);
+        });
 
         if (isWiped)
             await cluster.StartWipedAsync(3);
@@ -42,7 +40,7 @@ public sealed class MetadataSnapshotTests
         Assert.InRange(FirstOffset(away), reached + 1, long.MaxValue);
         Assert.NotEmpty(Directory.GetFiles(MetadataOf(away), "*.checkpoint"));
         using var admin = StockClient.Admin(away.Bootstrap);
-        var topics = admin.GetMetadata(StockClient.Patience).Topics.Select(topic => topic.Topic).ToHashSet();
+        var topics = admin.GetMetadata(Wait.Patience).Topics.Select(topic => topic.Topic).ToHashSet();
         Assert.All(Names("before").Concat(Names("meanwhile")), topic => Assert.Contains(topic, topics));
 
         // The node votes: it forms a majority with one of the others.
@@ -71,7 +69,7 @@ public sealed class MetadataSnapshotTests
                     NumPartitions = 1,
                     ReplicationFactor = 2,
                 }),
-            new() { OperationTimeout = StockClient.Patience, RequestTimeout = StockClient.Patience }
+            new() { OperationTimeout = Wait.Patience, RequestTimeout = Wait.Patience }
         );
     }
 }

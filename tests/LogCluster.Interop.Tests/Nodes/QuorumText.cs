@@ -1,14 +1,10 @@
 using System.Text.Json;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 
 /// <summary>Reads the output of <c>logctl quorum</c>.</summary>
 internal static class QuorumText
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     public static Tool Logctl(BrokerCluster cluster, params string[] args) => Logctl(cluster.Bootstrap, args);
 
     public static Tool Logctl(string bootstrap, params string[] args) => new(Executables.Logctl, ["--bootstrap", bootstrap, .. args]);
@@ -43,36 +39,19 @@ internal static class QuorumText
         (await RolesAsync(cluster)).Single(replica => replica.Value == "leader").Key;
 
     /// <summary>Completes when the node votes with its current directory.</summary>
-    public static async Task VotesAsync(BrokerCluster cluster, int id)
-    {
-        var said = "";
-        for (var end = DateTime.UtcNow + Patience; DateTime.UtcNow < end; await Task.Delay(200))
-        {
-            said = await Logctl(cluster, "quorum", "describe", "-o", "csv").OutputAsync();
-            if (
-                said.Split('\n')
-                    .Any(line =>
-                        line.Contains(cluster.DirectoryIdOf(id), StringComparison.Ordinal)
-                        && !line.Contains("observer", StringComparison.Ordinal)
-                    )
-            )
-                return;
-        }
-
-        Assert.Fail($"node {id} does not vote:\n{said}");
-    }
+    public static Task VotesAsync(BrokerCluster cluster, int id) =>
+        Wait.ForAsync(Logctl(cluster, "quorum", "describe", "-o", "csv").OutputAsync, said =>
+            said.Split('\n')
+                .Any(line =>
+                    line.Contains(cluster.DirectoryIdOf(id), StringComparison.Ordinal)
+                    && !line.Contains("observer", StringComparison.Ordinal)
+                )
+        );
 
     /// <summary>Completes when exactly these nodes are voters.</summary>
-    public static async Task VotersAsync(BrokerCluster cluster, params int[] expected)
-    {
-        int[] voters = [];
-        for (var end = DateTime.UtcNow + Patience; DateTime.UtcNow < end; await Task.Delay(200))
-        {
-            voters = [.. (await RolesAsync(cluster)).Where(replica => replica.Value != "observer").Select(replica => replica.Key)];
-            if (voters.SequenceEqual(expected))
-                return;
-        }
-
-        Assert.Equal(expected, voters);
-    }
+    public static Task VotersAsync(BrokerCluster cluster, params int[] expected) =>
+        Wait.ForAsync(
+            async () => string.Join(' ', (await RolesAsync(cluster)).Where(node => node.Value != "observer").Select(node => node.Key)),
+            voters => voters == string.Join(' ', expected)
+        );
 }

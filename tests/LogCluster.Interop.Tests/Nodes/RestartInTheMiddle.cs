@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -73,10 +71,10 @@ public abstract class RestartInTheMiddle
                 OnReport(at, report)
             );
             if (number % RecordsAtOnce == 0)
-                Thread.Sleep(Pace);
+                RealTime.Pass(Pace);
         }
 
-        Assert.Equal(0, producer.Flush(StockClient.Patience));
+        Assert.Equal(0, producer.Flush(Wait.Patience));
         return number;
     }
 
@@ -89,12 +87,9 @@ public abstract class RestartInTheMiddle
 
     private async Task UntilMoreAsync(Task writing)
     {
-        using var patience = new CancellationTokenSource(StockClient.Patience);
-        for (var wanted = Volatile.Read(ref _acknowledged) + RecordsBetween; Volatile.Read(ref _acknowledged) < wanted; )
-        {
-            Assert.False(writing.IsCompleted, "the producer stopped too early");
-            await Task.Delay(10, patience.Token);
-        }
+        var wanted = Volatile.Read(ref _acknowledged) + RecordsBetween;
+        await Wait.UntilAsync(() => Volatile.Read(ref _acknowledged) >= wanted || writing.IsCompleted);
+        Assert.False(writing.IsCompleted, "the producer stopped too early");
     }
 }
 

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -16,17 +14,17 @@ public sealed class SignalTests
     [InlineData(2_000)]
     public async Task SIGTERM_ends_a_node_that_waits_for_a_controller(int afterMs)
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         // The other two controllers do not exist, so the start never completes.
         await using var node = BrokerProcess.Create(
             "node.id=1",
             $"controller.quorum.voters=1@127.0.0.1:{port},2@127.0.0.1:1,3@127.0.0.1:2",
             "logcluster.cluster.id=bG9nY2x1c3Rlci10ZXN0cw",
             "controller.listener.names=CONTROLLER",
-            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{port}"
+            $"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()},CONTROLLER://127.0.0.1:{port}"
         );
         _ = node.Launch();
-        await Task.Delay(afterMs);
+        await RealTime.PassAsync(afterMs);
         var (exitCode, took) = await node.TerminateAsync();
         // The runtime handles signals only after a few milliseconds. Until then the system ends the process.
         Assert.Contains(exitCode, new[] { 0, 128 + 15 });
@@ -46,8 +44,8 @@ public sealed class SignalTests
         _ = cluster.Nodes[0].Launch();
         _ = cluster.Nodes[1].Launch();
         // The first write deletes the marker. That is right after the election, before the broker registers.
-        for (var clock = Stopwatch.StartNew(); File.Exists(marker); await Task.Delay(1))
-            Assert.True(clock.Elapsed < 6 * Soon, "The node has written nothing.");
+        // Spinning notices that within a millisecond.
+        Assert.True(SpinWait.SpinUntil(() => !File.Exists(marker), Wait.Patience), "The node has written nothing.");
         Assert.Equal(0, (await cluster.Nodes[0].TerminateAsync()).ExitCode);
         Assert.True(File.Exists(marker));
     }

@@ -1,7 +1,5 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Nodes;
 

@@ -1,5 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
@@ -23,7 +21,7 @@ public sealed class UpgradeTests
                 address,
                 "test",
                 TimeProvider.System,
-                StockClient.Patience
+                Wait.Patience
             )
         )
         {
@@ -39,7 +37,7 @@ public sealed class UpgradeTests
                     },
                 ],
             };
-            (await client.SendAsync(lower, 1, StockClient.Patience)).Dispose();
+            (await client.SendAsync(lower, 1, Wait.Patience)).Dispose();
         }
 
         await QuorumText.Logctl(cluster, "topics", "create", "orders", "--config", "min.insync.replicas=3").OutputAsync();

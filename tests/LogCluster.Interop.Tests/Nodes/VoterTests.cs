@@ -1,6 +1,4 @@
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Nodes;
 

@@ -1,9 +1,5 @@
 using System.Collections.Concurrent;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Groups;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Queues;
 
@@ -24,7 +20,7 @@ public sealed class ShareGroupTests
             await BrokerCluster.InSyncAsync(node);
         }
 
-        var letters = await queue.DrainAsync(cluster.Bootstrap, values, 2 * StockClient.Patience);
+        var letters = await queue.DrainAsync(cluster.Bootstrap, values, 2 * Wait.Patience);
         Assert.Empty(QueueApplication.Violations(values, queue.Seen, letters, isOrdered: false).Select(text => text.Trim()).Take(5));
     }
 

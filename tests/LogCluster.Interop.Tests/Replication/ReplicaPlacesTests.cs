@@ -1,12 +1,7 @@
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
 using System.Text;
 using System.Text.RegularExpressions;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.Replication;
 
@@ -76,29 +71,7 @@ public sealed partial class ReplicaPlacesTests
     }
 
     /// <summary>A number that gives a free port when the id of a node follows it.</summary>
-    private static int FreeTens()
-    {
-        while (true)
-        {
-            var tens = BrokerProcess.FreePort() / 10;
-            if (Enumerable.Range(1, 3).All(id => IsFree((tens * 10) + id)))
-                return tens;
-        }
-    }
-
-    private static bool IsFree(int port)
-    {
-        try
-        {
-            using var probe = new TcpListener(IPAddress.Loopback, port);
-            probe.Start();
-            return true;
-        }
-        catch (SocketException)
-        {
-            return false;
-        }
-    }
+    private static int FreeTens() => (Ports.Free(Enumerable.Range(1, 13)) / 10) + 1;
 
     /// <summary>The bytes of the topic that the node has sent to clients and followers.</summary>
     private static async Task<long> FetchedAsync(int port)
@@ -171,10 +144,7 @@ public sealed partial class ReplicaPlacesTests
             Assert.Equal(2, Directory.GetDirectories(second, $"{Topic}-*").Length);
             await broker.TerminateAsync();
             await broker.StartAgainAsync();
-            Assert.Equal(
-                4,
-                admin.GetMetadata(Topic, StockClient.Patience).Topics.Single().Partitions.Count(partition => partition.Leader >= 0)
-            );
+            Assert.Equal(4, admin.GetMetadata(Topic, Wait.Patience).Topics.Single().Partitions.Count(partition => partition.Leader >= 0));
         }
         finally
         {
@@ -211,7 +181,7 @@ public sealed partial class ReplicaPlacesTests
             {
                 await input.WriteAsync(Lines.AsMemory(part * Lines.Length / Parts, Lines.Length / Parts));
                 await input.FlushAsync();
-                await Task.Delay(200);
+                await RealTime.PassAsync(200);
             }
         });
         await ReassignAsync(broker, file, "--execute");

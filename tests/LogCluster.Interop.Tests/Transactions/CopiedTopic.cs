@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Transactions;
 
@@ -45,10 +44,10 @@ internal sealed class CopiedTopic : IAsyncDisposable
                 new TopicPartition(Name, number % Partitions),
                 new() { Value = number.ToString(CultureInfo.InvariantCulture) }
             );
-            await Task.Delay(Pace);
+            await RealTime.PassAsync(Pace);
         }
 
-        Assert.Equal(0, producer.Flush(StockClient.Patience));
+        Assert.Equal(0, producer.Flush(Wait.Patience));
     }
 
     public async Task StopSendingAsync()
@@ -74,7 +73,7 @@ internal sealed class CopiedTopic : IAsyncDisposable
         var ended = new HashSet<int>();
         while (countMin > 0 ? values.Sum(partition => partition.Count) < countMin : ended.Count < partitions)
         {
-            var read = consumer.Consume(StockClient.Patience);
+            var read = consumer.Consume(Wait.Patience);
             Assert.True(
                 read is not null,
                 $"{values.Sum(partition => partition.Count)} of {countMin} records of {topic} arrived. {otherwise?.Invoke()}"

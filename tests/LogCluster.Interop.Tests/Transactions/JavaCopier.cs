@@ -1,6 +1,3 @@
-using LogCluster.Interop.Groups;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>
@@ -50,7 +47,7 @@ internal sealed class JavaCopier : IAsyncDisposable
         {
             await using var process = new MemberProcess(_ => { }, copier.File, copier.Arguments);
             while (!process.HasEnded && !_stop.IsCancellationRequested)
-                await Task.Delay(Poll);
+                await RealTime.PassAsync(Poll);
             Errors = process.Errors;
         }
     }

@@ -1,5 +1,3 @@
-using LogCluster.Interop.Brokers;
-
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>Applications read a topic, and write copies and their offsets in transactions.</summary>

@@ -1,6 +1,3 @@
-using LogCluster.Interop.Groups;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.Transactions;
 
 /// <summary>

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text;
 using Confluent.Kafka;
-using LogCluster.Interop.Drivers;
 
 namespace LogCluster.Interop.Transactions;
 
@@ -50,14 +49,14 @@ internal sealed class StrictProducer : IAsyncDisposable
             ReconnectBackoffMaxMs = 200,
         };
         using var producer = new ProducerBuilder<Null, string>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
-        producer.InitTransactions(StockClient.Patience);
+        producer.InitTransactions(Wait.Patience);
         var number = 0;
         for (; !_stop.Token.WaitHandle.WaitOne(Pace); number++)
         {
             producer.BeginTransaction();
             for (var partition = 0; partition < Partitions; partition++)
                 producer.Produce(new TopicPartition(Name, partition), new() { Value = number.ToString(CultureInfo.InvariantCulture) });
-            producer.CommitTransaction(StockClient.Patience);
+            producer.CommitTransaction(Wait.Patience);
             _nextCommit?.TrySetResult();
         }
 
@@ -82,7 +81,7 @@ internal sealed class StrictProducer : IAsyncDisposable
         var next = new int[Partitions];
         while (next.Min() < count)
         {
-            var read = consumer.Consume(StockClient.Patience);
+            var read = consumer.Consume(Wait.Patience);
             Assert.NotNull(read);
             Assert.Equal(next[read.Partition]++, int.Parse(Encoding.UTF8.GetString(read.Message.Value), CultureInfo.InvariantCulture));
         }

@@ -1,7 +1,5 @@
-using System.Diagnostics;
 using System.Globalization;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
 
 namespace LogCluster.Interop.WithKafka;
@@ -15,8 +13,6 @@ internal sealed class AdminLoad(int seed)
     private const int DefaultRetentionMs = 604_800_000;
     private const int TopicsPerRequestMax = 3;
     private const string TimeoutSeconds = "5";
-
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly Random _random = new(seed);
     private readonly SortedDictionary<string, (int Partitions, int RetentionMs)> _topics = new(StringComparer.Ordinal);
@@ -65,14 +61,19 @@ internal sealed class AdminLoad(int seed)
     private static async Task DoAsync(string broker, string? doneBefore, string[] args)
     {
         var isInDoubt = false;
-        for (var clock = Stopwatch.StartNew(); ; await Task.Delay(Pause))
+        await Wait.ForAsync(
+            QuorumText.Logctl(broker, ["--timeout", TimeoutSeconds, .. args]).TryAsync,
+            IsDone,
+            goal: string.Join(' ', args)
+        );
+
+        bool IsDone((int ExitCode, string Output, string Errors) result)
         {
-            var (exitCode, _, errors) = await QuorumText.Logctl(broker, ["--timeout", TimeoutSeconds, .. args]).TryAsync();
-            var isDoneBefore = doneBefore is not null && errors.Contains(doneBefore, StringComparison.Ordinal);
-            if (exitCode == 0 || (isInDoubt && isDoneBefore))
-                return;
+            var isDoneBefore = doneBefore is not null && result.Errors.Contains(doneBefore, StringComparison.Ordinal);
+            if (result.ExitCode == 0 || (isInDoubt && isDoneBefore))
+                return true;
             isInDoubt |= !isDoneBefore;
-            Assert.True(clock.Elapsed < StockClient.Patience, $"logctl {string.Join(' ', args)}: {errors}");
+            return false;
         }
     }
 
@@ -81,7 +82,7 @@ internal sealed class AdminLoad(int seed)
     {
         using var admin = StockClient.Admin(node);
         var topics = admin
-            .GetMetadata(StockClient.Patience)
+            .GetMetadata(Wait.Patience)
             .Topics.Where(topic => !topic.Topic.StartsWith("__", StringComparison.Ordinal))
             .OrderBy(topic => topic.Topic, StringComparer.Ordinal)
             .ToList();

@@ -1,8 +1,6 @@
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.WithKafka;
 
@@ -75,7 +73,7 @@ public sealed class KafkaInOurClusterTests
     {
         await using var ours = BrokerProcess.Create(
             "node.id=1",
-            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{BrokerProcess.FreePort()}",
+            $"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()},CONTROLLER://127.0.0.1:{Ports.Free()}",
             "controller.listener.names=CONTROLLER",
             "controller.quorum.bootstrap.servers=127.0.0.1:1",
             "metadata.log.max.record.bytes.between.snapshots=2000"

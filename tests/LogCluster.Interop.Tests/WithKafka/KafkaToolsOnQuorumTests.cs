@@ -1,9 +1,7 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using LogCluster.Interop.Brokers;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.WithKafka;
 
@@ -81,22 +79,12 @@ public sealed class KafkaToolsOnQuorumTests
     /// </summary>
     private static async Task<string> SnapshotAsync(string directory, IEnumerable<string> topics, TemporaryCopies copies)
     {
-        for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; await Task.Delay(200))
-        {
-            foreach (var snapshot in Directory.GetFiles(directory, "*.checkpoint"))
-            {
-                if (
-                    copies.TryTake(snapshot) is { } copy
-                    && await File.ReadAllTextAsync(copy, Encoding.Latin1) is var text
-                    && topics.All(topic => text.Contains(topic, StringComparison.Ordinal))
-                )
-                {
-                    return copy;
-                }
-            }
-        }
+        var copy = await Wait.ForAsync(
+            () => Task.FromResult(Directory.GetFiles(directory, "*.checkpoint").Select(copies.TryTake).FirstOrDefault(HasAllTopics)),
+            snapshot => snapshot is not null
+        );
+        return copy!;
 
-        Assert.Fail($"{directory} has no snapshot of all topics");
-        return "";
+        bool HasAllTopics(string? file) => file is not null && topics.All(File.ReadAllText(file, Encoding.Latin1).Contains);
     }
 }

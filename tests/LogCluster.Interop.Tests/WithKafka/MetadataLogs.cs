@@ -1,5 +1,3 @@
-using LogCluster.Interop.Drivers;
-
 namespace LogCluster.Interop.WithKafka;
 
 /// <summary>Compares the metadata logs in the directories of several nodes, of Kafka or LogCluster.</summary>
@@ -16,11 +14,10 @@ internal static class MetadataLogs
         ];
         var length = files.Max(file => new FileInfo(file).Length);
         Assert.True(length > 1_000, "the metadata log is almost empty");
-        for (var end = DateTime.UtcNow + StockClient.Patience; files.Any(file => new FileInfo(file).Length < length); await Task.Delay(100))
-            Assert.True(
-                DateTime.UtcNow < end,
-                $"not all logs have reached {length} bytes: {string.Join(", ", files.Select(file => new FileInfo(file).Length))}"
-            );
+        await Wait.UntilAsync(
+            () => files.All(file => new FileInfo(file).Length >= length),
+            () => $"The logs have {string.Join(", ", files.Select(file => new FileInfo(file).Length))} of {length} bytes."
+        );
         var first = await ReadAsync(files[0], length);
         foreach (var file in files.Skip(1))
             Assert.True((await ReadAsync(file, length)).SequenceEqual(first), $"{file} differs from {files[0]}");

@@ -1,9 +1,6 @@
 using System.Diagnostics;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Drivers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Interop.WithKafka;
 
@@ -15,7 +12,6 @@ namespace LogCluster.Interop.WithKafka;
 public sealed class MirrorMakerTests : IDisposable
 {
     private const int Records = 20;
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
 
     /// <summary>Far older than the default retention.</summary>
     private static readonly DateTime WrittenAt = new(2020, 1, 1, 0, 0, 0, DateTimeKind.Utc);
@@ -32,7 +28,7 @@ public sealed class MirrorMakerTests : IDisposable
     public async Task Settings_and_records_arrive_in_both_directions(string defaultsFrom)
     {
         await using var own = await BrokerProcess.StartAsync();
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         var kafka = $"127.0.0.1:{port}";
         try
         {
@@ -120,9 +116,10 @@ public sealed class MirrorMakerTests : IDisposable
     {
         using (var admin = StockClient.Admin(target))
         {
-            using var patience = new CancellationTokenSource(Patience);
-            while (!admin.GetMetadata(StockClient.Patience).Topics.Exists(topic => topic.Topic == copy))
-                await Task.Delay(TimeSpan.FromSeconds(1), patience.Token);
+            await Wait.UntilAsync(
+                () => admin.GetMetadata(Wait.Patience).Topics.Exists(topic => topic.Topic == copy),
+                patience: Wait.LongPatience
+            );
         }
 
         var name = copy.Split('.')[1];
@@ -141,7 +138,7 @@ public sealed class MirrorMakerTests : IDisposable
         [
             .. Enumerable
                 .Range(0, Records)
-                .Select(_ => consumer.Consume(Patience).Message)
+                .Select(_ => consumer.Consume(Wait.LongPatience).Message)
                 .Select(record =>
                     $"{Convert.ToHexString(record.Key)} {Convert.ToHexString(record.Value)} {record.Timestamp.UnixTimestampMs}"
                 ),

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
 
 namespace LogCluster.Interop.WithKafka;
@@ -62,14 +61,16 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
     public async Task CheckAgreementAsync()
     {
         await MetadataLogs.CheckEqualAsync([.. members.Select(member => member.DataDirectory)]);
-        IReadOnlyList<string>[] states;
-        var end = DateTime.UtcNow + StockClient.Patience;
-        do
-        {
-            // A broker applies new records of the log a little later.
-            await Task.Delay(200);
-            states = await Task.WhenAll(members.Select(member => AdminLoad.DescribeAsync(member.Bootstrap)));
-        } while (DateTime.UtcNow < end && states.Any(state => !state.SequenceEqual(states[0])));
+        // A broker applies new records of the log a little later.
+        IReadOnlyList<string>[] states = [];
+        await Wait.IsReachedAsync(
+            async () =>
+            {
+                states = await Task.WhenAll(members.Select(member => AdminLoad.DescribeAsync(member.Bootstrap)));
+                return states.All(state => state.SequenceEqual(states[0]));
+            },
+            Wait.Patience
+        );
         Assert.All(states, state => Assert.Equal(states[0], state));
         Assert.NotEmpty(_load.Expected);
         Assert.Equal(_load.Expected.Count, states[0].Count);
@@ -83,19 +84,10 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
         return members.Single(member => member.Id == leader);
     }
 
-    private static async Task UntilAsync(QuorumMember asked, string what, Func<SortedDictionary<int, string>, bool> isSo)
-    {
-        var said = "";
-        for (var end = DateTime.UtcNow + StockClient.Patience; DateTime.UtcNow < end; await Task.Delay(200))
-        {
-            var (exitCode, output, errors) = await QuorumText
-                .Logctl(asked.Bootstrap, "--timeout", "3", "quorum", "describe", "-o", "jsonl")
-                .TryAsync();
-            said = output + errors;
-            if (exitCode == 0 && isSo(QuorumText.Roles(output)))
-                return;
-        }
-
-        Assert.Fail($"waited for {what}: {said}");
-    }
+    private static Task UntilAsync(QuorumMember asked, string what, Func<SortedDictionary<int, string>, bool> isSo) =>
+        Wait.ForAsync(
+            QuorumText.Logctl(asked.Bootstrap, "--timeout", "3", "quorum", "describe", "-o", "jsonl").TryAsync,
+            result => result.ExitCode == 0 && isSo(QuorumText.Roles(result.Output)),
+            goal: what
+        );
 }

@@ -1,6 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Interop.WithKafka;
 
 /// <summary>
@@ -14,7 +11,7 @@ public sealed class MixedQuorumTests
     {
         await using var one = KafkaProcess.Create(1);
         await using var two = KafkaProcess.Create(2);
-        var ours = BrokerProcess.FreePort();
+        var ours = Ports.Free();
         var controllers = $"{one.Controller},{two.Controller},127.0.0.1:{ours}";
         var first = $"1@{one.Controller}:LogClusterKafkaTestsAQ,2@{two.Controller}:LogClusterKafkaTestsAg";
         foreach (var node in new[] { one, two })
@@ -26,7 +23,7 @@ public sealed class MixedQuorumTests
         await Task.WhenAll(one.StartAsync(), two.StartAsync());
         await using var three = BrokerProcess.Create(
             "node.id=3",
-            $"listeners=PLAINTEXT://127.0.0.1:{BrokerProcess.FreePort()},CONTROLLER://127.0.0.1:{ours}",
+            $"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()},CONTROLLER://127.0.0.1:{ours}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={controllers}",
             "controller.quorum.auto.join.enable=true",

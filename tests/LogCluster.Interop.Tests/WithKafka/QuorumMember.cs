@@ -1,5 +1,3 @@
-using LogCluster.Interop.Brokers;
-
 namespace LogCluster.Interop.WithKafka;
 
 /// <summary>A voter that Kafka or LogCluster runs, with the operations that tests need of both. The caller disposes the process.</summary>

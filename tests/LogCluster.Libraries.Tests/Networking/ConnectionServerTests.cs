@@ -29,7 +29,7 @@ public sealed class ConnectionServerTests
         using var channel = await server.ConnectAsync();
         for (byte i = 0; i < 5; i++)
             await channel.SendAsync(TestServer.FrameOf([i]));
-        await TestServer.UntilAsync(() => server.StartedCount == 5);
+        await Wait.UntilAsync(() => server.StartedCount == 5);
         foreach (var i in new byte[] { 4, 2, 0, 3, 1 })
             pending[i].SetResult(i == 3 ? null : TestServer.FrameOf([i]));
         foreach (var i in new byte[] { 0, 1, 2, 4 })
@@ -44,18 +44,21 @@ public sealed class ConnectionServerTests
     {
         await using var server = new TestServer(new ConnectionLimits { InFlightMax = 2 });
         var pending = Enumerable.Range(0, 4).Select(_ => Pending()).ToArray();
-        server.Handler = bytes => pending[bytes[0]].Task;
+        server.Handler = bytes => bytes.Length == 1 ? pending[bytes[0]].Task : Task.FromResult<WireWriter?>(TestServer.FrameOf(bytes));
         using var channel = await server.ConnectAsync();
         for (byte i = 0; i < 4; i++)
             await channel.SendAsync(TestServer.FrameOf([i]));
-        await TestServer.UntilAsync(() => server.StartedCount == 2);
-        await Task.Delay(50);
-        Assert.Equal(2, server.StartedCount);
+        await Wait.UntilAsync(() => server.StartedCount == 2);
+        // A later request of another connection overtakes the two that wait.
+        using var other = await server.ConnectAsync();
+        await other.SendAsync(TestServer.FrameOf([]));
+        (await other.ReceiveAsync())!.Dispose();
+        Assert.Equal(3, server.StartedCount);
         pending[0].SetResult(TestServer.FrameOf([0]));
-        await TestServer.UntilAsync(() => server.StartedCount == 3);
+        await Wait.UntilAsync(() => server.StartedCount == 4);
         foreach (var last in pending.Skip(1))
             last.SetResult(null);
-        await TestServer.UntilAsync(() => server.StartedCount == 4);
+        await Wait.UntilAsync(() => server.StartedCount == 5);
     }
 
     [Fact]
@@ -69,12 +72,12 @@ public sealed class ConnectionServerTests
         using var other = await server.ConnectAsync();
         for (byte i = 0; i < 4; i++)
             await (i < 2 ? one : other).SendAsync(TestServer.FrameOf([i]));
-        await TestServer.UntilAsync(() => server.StartedCount == 4);
+        await Wait.UntilAsync(() => server.StartedCount == 4);
         // The second response of each connection is ready first; together they use the whole budget.
         foreach (var i in new[] { 1, 3, 0, 2 })
         {
             pending[i].SetResult(TestServer.FrameOf(new byte[46]));
-            await Task.Delay(20);
+            await RealTime.PassAsync(20);
         }
 
         for (var i = 0; i < 4; i++)
@@ -83,7 +86,7 @@ public sealed class ConnectionServerTests
             Assert.Equal(46, answer!.Length);
         }
 
-        await TestServer.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0);
+        await Wait.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0);
     }
 
     [Fact]
@@ -92,19 +95,19 @@ public sealed class ConnectionServerTests
         await using var server = new TestServer(new ConnectionLimits { ConnectionsPerAddressMax = 2 });
         using var first = await server.ConnectAsync();
         var second = await server.ConnectAsync();
-        await TestServer.UntilAsync(() => server.ConnectionCount == 2);
+        await Wait.UntilAsync(() => server.ConnectionCount == 2);
         using (var third = await server.ConnectAsync())
             Assert.True(await IsClosedAsync(third));
         Assert.Contains("max.connections.per.ip", Assert.Single(server.LogLines), StringComparison.Ordinal);
         second.Dispose();
-        await TestServer.UntilAsync(() => server.ConnectionCount == 1);
+        await Wait.UntilAsync(() => server.ConnectionCount == 1);
         using var fourth = await server.ConnectAsync();
         await fourth.SendAsync(TestServer.FrameOf([1]));
         Assert.Equal(1, (await fourth.ReceiveAsync())!.Length);
 
         await using var small = new TestServer(new ConnectionLimits { ConnectionsMax = 1 });
         using var only = await small.ConnectAsync();
-        await TestServer.UntilAsync(() => small.ConnectionCount == 1);
+        await Wait.UntilAsync(() => small.ConnectionCount == 1);
         using var refused = await small.ConnectAsync();
         Assert.True(await IsClosedAsync(refused));
     }
@@ -131,10 +134,11 @@ public sealed class ConnectionServerTests
         server.Handler = _ => pending.Task;
         using var channel = await server.ConnectAsync();
         await channel.SendAsync(TestServer.FrameOf([1]));
-        await TestServer.UntilAsync(() => server.StartedCount == 1);
+        await Wait.UntilAsync(() => server.StartedCount == 1);
         var stop = server.StopAsync();
         Assert.True(await IsClosedAsync(channel));
-        await Task.Delay(50);
+        // Another server starts and stops meanwhile.
+        await new TestServer().DisposeAsync();
         Assert.False(stop.IsCompleted);
         var region = new MemoryRegion([1]);
         var answer = TestServer.FrameOf([2]);
@@ -163,7 +167,7 @@ public sealed class ConnectionServerTests
             using var channel = await server.ConnectAsync();
             await channel.SendAsync(TestServer.FrameOf([bad]));
             Assert.True(await IsClosedAsync(channel));
-            await TestServer.UntilAsync(() => server.LogLines.Count() == bad);
+            await Wait.UntilAsync(() => server.LogLines.Count() == bad);
         }
 
         await other.SendAsync(TestServer.FrameOf([3]));
@@ -183,10 +187,10 @@ public sealed class ConnectionServerTests
         {
             using var channel = await server.ConnectAsync();
             await channel.SendAsync(TestServer.FrameOf([bad]));
-            await TestServer.UntilAsync(() => server.Failures.Count == bad);
+            await Wait.UntilAsync(() => server.Failures.Count == bad);
             Assert.True(await IsClosedAsync(channel));
         }
 
-        await TestServer.UntilAsync(() => server.ConnectionCount == 0);
+        await Wait.UntilAsync(() => server.ConnectionCount == 0);
     }
 }

@@ -9,14 +9,12 @@ namespace LogCluster.Networking.Tests;
 [Collection(nameof(EventLoopTests))]
 public sealed class EventLoopTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly TcpNetwork _network = new(new TcpNetworkOptions());
 
     private static async Task EchoAsync(IFrameChannel channel, byte value)
     {
         await channel.SendAsync(TestServer.FrameOf([value]));
-        using var echo = await channel.ReceiveAsync().AsTask().WaitAsync(Patience);
+        using var echo = await channel.ReceiveAsync().AsTask().WaitAsync(Wait.Patience);
         Assert.Equal([value], echo!.Span.ToArray());
     }
 
@@ -28,7 +26,7 @@ public sealed class EventLoopTests
         [
             .. Enumerable
                 .Range(0, Environment.ProcessorCount + 20)
-                .Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Patience)))),
+                .Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Wait.Patience)))),
         ];
         await using var server = new TestServer();
         using var channel = await server.ConnectAsync();
@@ -46,7 +44,7 @@ public sealed class EventLoopTests
             for (var i = 0; i < 3; i++)
             {
                 var queued = _network.RunOnLoopAsync(() => Task.CompletedTask);
-                Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Patience));
+                Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Wait.Patience));
             }
 
             return Task.CompletedTask;
@@ -55,7 +53,7 @@ public sealed class EventLoopTests
     [Fact]
     public async Task Work_that_never_ends_does_not_keep_the_loop_from_its_sockets()
     {
-        using var stop = new CancellationTokenSource(2 * Patience);
+        using var stop = new CancellationTokenSource(2 * Wait.Patience);
         var busy = Task.WhenAll(
             Enumerable
                 .Range(0, 1_000)
@@ -79,7 +77,7 @@ public sealed class EventLoopTests
     public async Task Work_that_computes_gets_hardly_more_threads_than_there_are_processors()
     {
         // Threads of the last test retire.
-        await Task.Delay(500);
+        await RealTime.PassAsync(500);
         var running = 0;
         var together = new int[Environment.ProcessorCount + 48];
         await Task.WhenAll(
@@ -117,11 +115,11 @@ public sealed class EventLoopTests
         var slow = await Task.WhenAll(Enumerable.Range(0, Clients).Select(_ => server.ConnectSocketAsync()));
         foreach (var client in slow)
             await client.SendAsync(Enumerable.Repeat<byte[]>([0, 0, 0, 1, 0], 20).SelectMany(frame => frame).ToArray());
-        await TestServer.UntilAsync(() => Volatile.Read(ref slowCount) >= 2 * Clients);
+        await Wait.UntilAsync(() => Volatile.Read(ref slowCount) >= 2 * Clients);
 
         await other.SendAsync(new byte[] { 0, 0, 0, 1, 1 });
         var slowCountWhenSent = Volatile.Read(ref slowCount);
-        await other.ReceiveAsync(new byte[5]).WaitAsync(Patience);
+        await other.ReceiveAsync(new byte[5]).WaitAsync(Wait.Patience);
         // In the order of their arrival, each slow client would have had a turn.
         Assert.InRange(Volatile.Read(ref slowCountWhenServed), 1, slowCountWhenSent + Environment.ProcessorCount + (Clients / 2));
         Array.ForEach(slow, client => client.Dispose());
@@ -130,7 +128,7 @@ public sealed class EventLoopTests
     [Fact]
     public async Task Controllers_are_served_while_the_loop_of_clients_is_far_behind()
     {
-        using var stop = new CancellationTokenSource(2 * Patience);
+        using var stop = new CancellationTokenSource(2 * Wait.Patience);
         var started = 0;
         // More than the loop ever gets threads for.
         var busy = Task.WhenAll(
@@ -146,12 +144,12 @@ public sealed class EventLoopTests
         );
         var network = _network.ForControllers();
         using var listener = network.Listen(new PeerAddress("127.0.0.1", 0));
-        await TestServer.UntilAsync(() => Volatile.Read(ref started) >= Environment.ProcessorCount + 64);
+        await Wait.UntilAsync(() => Volatile.Read(ref started) >= Environment.ProcessorCount + 64);
         using var client = await network.ConnectAsync(listener.Address, stop.Token);
         using var controller = (await listener.AcceptAsync())!;
         var receiving = network.RunOnLoopAsync(async () => (await controller.ReceiveAsync())!.Dispose());
         await client.SendAsync(TestServer.FrameOf([1]));
-        await receiving.WaitAsync(Patience);
+        await receiving.WaitAsync(Wait.Patience);
         await stop.CancelAsync();
         await busy;
     }
@@ -196,7 +194,7 @@ public sealed class EventLoopTests
             Assert.Equal((byte)i, frame!.Span[0]);
         }
 
-        Assert.Null(await channel.ReceiveAsync().AsTask().WaitAsync(Patience));
+        Assert.Null(await channel.ReceiveAsync().AsTask().WaitAsync(Wait.Patience));
     }
 
     [Fact]
@@ -216,7 +214,7 @@ public sealed class EventLoopTests
         await using var server = new TestServer { Handler = bytes => Task.FromResult(bytes[0] == 0 ? null : TestServer.FrameOf(bytes)) };
         using var client = await server.ConnectSocketAsync();
         await client.SendAsync(new byte[] { 0, 0, 0, 1, 7, 0, 0, 0, 1, 0 });
-        Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Patience));
+        Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Wait.Patience));
     }
 
     [Fact]

@@ -15,7 +15,8 @@ public sealed class RudeClientTests
     /// <summary>A smaller first frame would pass without a budget.</summary>
     private const int PoliteFrameBytes = 20_000;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    /// <summary>Less than the time after which the server closes any connection that stalls.</summary>
+    private static readonly TimeSpan ReactionTimeMax = TimeSpan.FromSeconds(20);
 
     private static async Task BeginFrameAsync(Socket socket, int size, int sentBytes = 0)
     {
@@ -28,7 +29,7 @@ public sealed class RudeClientTests
     {
         using var polite = await server.ConnectAsync();
         await polite.SendAsync(TestServer.FrameOf(new byte[PoliteFrameBytes]));
-        using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(Patience);
+        using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(ReactionTimeMax);
         Assert.Equal(PoliteFrameBytes, answer!.Length);
     }
 
@@ -43,7 +44,7 @@ public sealed class RudeClientTests
             {
                 socket.Close(timeout: 0);
                 // Long enough for the receiving loop to notice the reset.
-                Thread.Sleep(200);
+                RealTime.Pass(200);
             },
         };
         var isFirst = true;
@@ -57,7 +58,7 @@ public sealed class RudeClientTests
         };
         await BeginFrameAsync(socket, size: 10, sentBytes: 10);
         // The count is also 0 before the server accepts the connection.
-        await TestServer.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0);
+        await Wait.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0, patience: ReactionTimeMax);
         Assert.Equal(1, region.TimesLent);
         Assert.Empty(server.Failures);
         await AssertServesAsync(server);
@@ -75,11 +76,11 @@ public sealed class RudeClientTests
             await BeginFrameAsync(sockets[^1], LargeFrameBytes);
         }
 
-        await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes > 0);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 0, patience: ReactionTimeMax);
         await AssertServesAsync(server);
         Assert.True(limits.RequestBudget.UsedBytes < 2 * 1024 * 1024);
         sockets.ForEach(socket => socket.Dispose());
-        await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes == 0);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes == 0, patience: ReactionTimeMax);
     }
 
     [Fact]
@@ -93,10 +94,10 @@ public sealed class RudeClientTests
         await using var server = new TestServer(limits);
         using var first = await server.ConnectSocketAsync();
         await BeginFrameAsync(first, LargeFrameBytes, sentBytes: 131_072);
-        await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
         using var polite = await server.ConnectAsync();
         await polite.SendAsync(TestServer.FrameOf(new byte[PoliteFrameBytes]));
-        using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(Patience);
+        using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(ReactionTimeMax);
         Assert.Equal(PoliteFrameBytes, answer!.Length);
         Assert.Contains("stuck the longest", Assert.Single(server.LogLines), StringComparison.Ordinal);
     }
@@ -112,12 +113,12 @@ public sealed class RudeClientTests
         await using var server = new TestServer(limits);
         using var slow = await server.ConnectSocketAsync();
         await BeginFrameAsync(slow, LargeFrameBytes, sentBytes: 131_072);
-        await TestServer.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
         var served = AssertServesAsync(server);
         while (!served.IsCompleted)
         {
             slow.Send(new byte[5_000], SocketFlags.None, out _);
-            await Task.Delay(250);
+            await RealTime.PassAsync(250);
         }
 
         await served;
@@ -130,7 +131,7 @@ public sealed class RudeClientTests
         await using var server = new TestServer(new ConnectionLimits { RequestBudget = budget });
         using var large = await server.ConnectSocketAsync();
         await BeginFrameAsync(large, LargeFrameBytes, sentBytes: 131_072);
-        await TestServer.UntilAsync(() => budget.UsedBytes > 1_000_000);
+        await Wait.UntilAsync(() => budget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
         await AssertServesAsync(server);
         Assert.Empty(server.LogLines);
         Assert.Equal(0, budget.Spare.UsedBytes);
@@ -155,15 +156,18 @@ public sealed class RudeClientTests
             using (var gone = await server.ConnectSocketAsync())
             {
                 await BeginFrameAsync(gone, size: 10, sentBytes: 10);
-                await TestServer.UntilAsync(() => server.StartedCount == 1);
+                await Wait.UntilAsync(() => server.StartedCount == 1, patience: ReactionTimeMax);
             }
 
-            await TestServer.UntilAsync(() =>
-            {
-                using var next = new TcpClient(server.Address.Host, server.Address.Port);
-                next.Client.Send(new byte[Frame.SizeFieldBytes], SocketFlags.None, out _);
-                return server.StartedCount > 1;
-            });
+            await Wait.UntilAsync(
+                () =>
+                {
+                    using var next = new TcpClient(server.Address.Host, server.Address.Port);
+                    next.Client.Send(new byte[Frame.SizeFieldBytes], SocketFlags.None, out _);
+                    return server.StartedCount > 1;
+                },
+                patience: ReactionTimeMax
+            );
         }
         finally
         {
@@ -190,10 +194,10 @@ public sealed class RudeClientTests
             await BeginFrameAsync(sockets[^1], size: 10, sentBytes: 10);
         }
 
-        await TestServer.UntilAsync(() => limits.ResponseBudget.AwaitedBytes > 0);
+        await Wait.UntilAsync(() => limits.ResponseBudget.AwaitedBytes > 0, patience: ReactionTimeMax);
         await AssertServesAsync(server);
         sockets.ForEach(socket => socket.Dispose());
-        await TestServer.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0);
+        await Wait.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0, patience: ReactionTimeMax);
         Assert.Empty(server.Failures);
     }
 
@@ -203,7 +207,10 @@ public sealed class RudeClientTests
         await using var server = new TestServer(new ConnectionLimits { RequestStallMax = TimeSpan.FromSeconds(1) });
         using var socket = await server.ConnectSocketAsync();
         await BeginFrameAsync(socket, size: 1_000, sentBytes: 500);
-        await TestServer.UntilAsync(() => server.StartedCount == 0 && server.LogLines.Any() && server.ConnectionCount == 0);
+        await Wait.UntilAsync(
+            () => server.StartedCount == 0 && server.LogLines.Any() && server.ConnectionCount == 0,
+            patience: ReactionTimeMax
+        );
         Assert.Contains("stopped arriving", Assert.Single(server.LogLines), StringComparison.Ordinal);
     }
 
@@ -230,7 +237,7 @@ public sealed class RudeClientTests
                     for (var sent = 0; sent < frameBytes; sent += frameBytes / 10)
                     {
                         await socket.SendAsync(new byte[frameBytes / 10]);
-                        await Task.Delay(100);
+                        await RealTime.PassAsync(100);
                     }
 
                     Assert.Equal(5, await ReceiveAsync(socket, 5));
@@ -263,7 +270,7 @@ public sealed class RudeClientTests
         var sent = new byte[3_000_000];
         new Random(1).NextBytes(sent);
         var sending = sender.SendAsync(TestServer.FrameOf(sent)).AsTask();
-        using (var received = await receiver!.ReceiveAsync().AsTask().WaitAsync(Patience))
+        using (var received = await receiver!.ReceiveAsync().AsTask().WaitAsync(ReactionTimeMax))
             Assert.Equal(sent, received!.Span.ToArray());
         await sending;
         Assert.Equal(0, budget.UsedBytes);

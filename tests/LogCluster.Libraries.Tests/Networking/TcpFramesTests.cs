@@ -99,7 +99,7 @@ public sealed class TcpFramesTests
         using var received = await channel.ReceiveAsync();
         byte[] expected = [1, 2, .. Size(700_000), .. Bytes(700_000, 1), .. Size(10), .. Bytes(10, 2), 3, .. Size(0)];
         Assert.Equal(expected, received!.Span.ToArray());
-        await TestServer.UntilAsync(() => first.IsDisposed && second.IsDisposed && empty.IsDisposed);
+        await Wait.UntilAsync(() => first.IsDisposed && second.IsDisposed && empty.IsDisposed);
     }
 
     [Theory]
@@ -117,13 +117,13 @@ public sealed class TcpFramesTests
         };
         using var socket = await server.ConnectSocketAsync(receiveBufferBytes: 8_192);
         await socket.SendAsync(Size(0));
-        await Task.Delay(100);
+        await Wait.UntilAsync(() => socket.Available > 0);
         Assert.False(region.IsDisposed);
         var (received, buffer) = (new MemoryStream(), new byte[100_000]);
         while (received.Length < 8_000_008)
             received.Write(buffer.AsSpan(0, await socket.ReceiveAsync(buffer)));
         Assert.Equal(Bytes(8_000_000), received.ToArray()[8..]);
-        await TestServer.UntilAsync(() => region.IsDisposed);
+        await Wait.UntilAsync(() => region.IsDisposed);
     }
 
     [Fact]
@@ -159,7 +159,7 @@ public sealed class TcpFramesTests
         using var channel = await server.ConnectAsync();
         await channel.SendAsync(TestServer.FrameOf([]));
         await Assert.ThrowsAnyAsync<IOException>(async () => (await channel.ReceiveAsync())?.Dispose());
-        await TestServer.UntilAsync(() => region.IsDisposed && server.ConnectionCount == 0);
+        await Wait.UntilAsync(() => region.IsDisposed && server.ConnectionCount == 0);
         Assert.Empty(server.Failures);
     }
 
@@ -178,9 +178,9 @@ public sealed class TcpFramesTests
         };
         var socket = await server.ConnectSocketAsync(receiveBufferBytes: 8_192);
         await socket.SendAsync(Size(0));
-        await Task.Delay(50);
+        await Wait.UntilAsync(() => socket.Available > 0);
         socket.Dispose();
-        await TestServer.UntilAsync(() => region.IsDisposed && server.ConnectionCount == 0);
+        await Wait.UntilAsync(() => region.IsDisposed && server.ConnectionCount == 0);
         Assert.Empty(server.Failures);
     }
 
@@ -196,7 +196,7 @@ public sealed class TcpFramesTests
         await other.SendAsync(TestServer.FrameOf([7]));
         using var answer = await other.ReceiveAsync();
         Assert.Equal([7], answer!.Span.ToArray());
-        await TestServer.UntilAsync(() => server.ConnectionCount == 1);
+        await Wait.UntilAsync(() => server.ConnectionCount == 1);
         Assert.Equal(1, server.StartedCount);
         Assert.Empty(server.LogLines);
         Assert.Empty(server.Failures);
@@ -234,7 +234,7 @@ public sealed class TcpFramesTests
         await sender.SendAsync(TestServer.FrameOf(Bytes(60_000)));
         Assert.Equal(70_000, budget.UsedBytes);
         var second = receiver.ReceiveAsync().AsTask();
-        await Task.Delay(50);
+        await Wait.UntilAsync(() => budget.AwaitedBytes > 0);
         Assert.False(second.IsCompleted);
         first!.Dispose();
         (await second)!.Dispose();
@@ -253,10 +253,10 @@ public sealed class TcpFramesTests
         using (var socket = await server.ConnectSocketAsync())
         {
             await socket.SendAsync(Size(90_000));
-            await TestServer.UntilAsync(() => budget.UsedBytes == 90_000);
+            await Wait.UntilAsync(() => budget.UsedBytes == 90_000);
         }
 
-        await TestServer.UntilAsync(() => budget.UsedBytes == 0);
+        await Wait.UntilAsync(() => budget.UsedBytes == 0);
     }
 
     [Fact]

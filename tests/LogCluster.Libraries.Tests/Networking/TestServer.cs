@@ -66,14 +66,6 @@ internal sealed class TestServer : IRequestProcessor, IAsyncDisposable
 
     public async ValueTask DisposeAsync() => await StopAsync();
 
-    /// <summary>Waits for a condition that other threads fulfil; fails after ten seconds.</summary>
-    public static async Task UntilAsync(Func<bool> condition)
-    {
-        for (var i = 0; i < 1_000 && !condition(); i++)
-            await Task.Delay(10);
-        Assert.True(condition());
-    }
-
     private sealed class CollectingLogger : ILogger<ConnectionServer>
     {
         public ConcurrentQueue<string> Lines { get; } = new();

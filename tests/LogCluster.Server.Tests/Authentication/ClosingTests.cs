@@ -1,8 +1,6 @@
 using System.Net.Sockets;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Rules;
@@ -26,7 +24,7 @@ public sealed class ClosingTests
         foreach (var key in new[] { ApiKey.Fetch, ApiKey.Fetch, ApiKey.Produce, ApiKey.Metadata })
             await stream.WriteAsync((byte[])[0, 0, 0, 16, 0, (byte)key, .. new byte[14]]);
         client.Client.Shutdown(SocketShutdown.Send);
-        await stream.CopyToAsync(Stream.Null).WaitAsync(GuardedListener.Patience);
+        await stream.CopyToAsync(Stream.Null).WaitAsync(Wait.Patience);
         await server.StopAsync();
         Assert.Equal([ApiKey.Fetch, ApiKey.Produce], processor.Started);
     }
@@ -42,7 +40,7 @@ public sealed class ClosingTests
     [Fact]
     public async Task Logctl_announces_a_stop_without_a_login()
     {
-        var port = BrokerProcess.FreePort();
+        var port = Ports.Free();
         var hook = new Tool(Executables.Logctl, "health", "--announce-stop", $"{port}", "--wait", "20s");
         Assert.Contains("No node responds", (await hook.TryAsync()).Errors, StringComparison.Ordinal);
         await using var node = BrokerProcess.Create([

@@ -20,7 +20,6 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 {
     public const string Jaas = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required";
 
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     public static readonly TcpNetwork Network = new(new TcpNetworkOptions());
 
     private readonly Channel<string> _refusals = Channel.CreateUnbounded<string>();
@@ -67,14 +66,14 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public static async Task<string> AskAsync(BrokerClient client)
     {
-        using var response = await client.SendAsync(new DescribeClusterRequest(), 0, Patience).WaitAsync(Patience);
+        using var response = await client.SendAsync(new DescribeClusterRequest(), 0, Wait.Patience).WaitAsync(Wait.Patience);
         return response.Body.ClusterId;
     }
 
     public Task<BrokerClient> ConnectAsync(params string[] lines) =>
         BrokerClient
-            .ConnectAsync(ClientSecurity.Of(Settings(lines), Time).Over(Network), Address, "test", Time, Patience)
-            .WaitAsync(Patience);
+            .ConnectAsync(ClientSecurity.Of(Settings(lines), Time).Over(Network), Address, "test", Time, Wait.Patience)
+            .WaitAsync(Wait.Patience);
 
     /// <summary>The caller that the listener sees, or the sentence that the client gets.</summary>
     public async Task<string> TryAsync(params string[] lines)
@@ -90,7 +89,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
         }
     }
 
-    public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Patience);
+    public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Wait.Patience);
 
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         name.StartsWith('a') ? ScramServer.CredentialOf(mechanism, Password) : null;
@@ -113,7 +112,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public async ValueTask DisposeAsync()
     {
-        await _server.StopAsync().WaitAsync(Patience);
+        await _server.StopAsync().WaitAsync(Wait.Patience);
         Assert.Null(_failure);
         Assert.Equal(0, LoginBudget.UsedBytes);
     }

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text;
-using LogCluster.Interop.Brokers;
 
 namespace LogCluster.Server.Tests.Authentication;
 
@@ -75,7 +74,7 @@ public sealed class OAuthTests : IDisposable
     [Fact]
     public async Task Token_and_keys_can_come_from_a_provider()
     {
-        var url = $"http://127.0.0.1:{BrokerProcess.FreePort()}/";
+        var url = $"http://127.0.0.1:{Ports.Free()}/";
         using var provider = new HttpListener { Prefixes = { url } };
         provider.Start();
         await using var server = Listen($"sasl.oauthbearer.jwks.endpoint.url={url}");
@@ -86,35 +85,32 @@ public sealed class OAuthTests : IDisposable
             "sasl.oauthbearer.client.credentials.client.secret=b",
             "sasl.oauthbearer.scope=all",
         ]);
-        var asked = await provider.GetContextAsync().WaitAsync(GuardedListener.Patience);
+        var asked = await provider.GetContextAsync().WaitAsync(Wait.Patience);
         using var form = new StreamReader(asked.Request.InputStream);
         Assert.Equal(
             ("Basic YTpi", "grant_type=client_credentials&scope=all"),
             (asked.Request.Headers["Authorization"], await form.ReadToEndAsync())
         );
         asked.Response.Close(Encoding.UTF8.GetBytes($$"""{"access_token":"{{_ca.Token()}}","expires_in":60}"""), willBlock: true);
-        (await provider.GetContextAsync().WaitAsync(GuardedListener.Patience)).Response.Close(
-            Encoding.UTF8.GetBytes(_ca.KeySet),
-            willBlock: true
-        );
+        (await provider.GetContextAsync().WaitAsync(Wait.Patience)).Response.Close(Encoding.UTF8.GetBytes(_ca.KeySet), willBlock: true);
         Assert.Equal("User:alice", await login);
     }
 
     [Fact]
     public async Task A_known_key_does_not_wait_for_the_search_for_an_unknown_one()
     {
-        var url = $"http://127.0.0.1:{BrokerProcess.FreePort()}/";
+        var url = $"http://127.0.0.1:{Ports.Free()}/";
         using var provider = new HttpListener { Prefixes = { url } };
         provider.Start();
         await using var server = Listen($"sasl.oauthbearer.jwks.endpoint.url={url}");
         var keys = Encoding.UTF8.GetBytes(_ca.KeySet);
         var first = ShowAsync(server, _ca.Token());
-        (await provider.GetContextAsync().WaitAsync(GuardedListener.Patience)).Response.Close(keys, willBlock: true);
+        (await provider.GetContextAsync().WaitAsync(Wait.Patience)).Response.Close(keys, willBlock: true);
         Assert.Equal("User:alice", await first);
         server.Time.Advance(TimeSpan.FromSeconds(5));
         using var forger = new TestAuthority();
         var stranger = ShowAsync(server, forger.Token(keyId: "unknown"));
-        var hanging = await provider.GetContextAsync().WaitAsync(GuardedListener.Patience);
+        var hanging = await provider.GetContextAsync().WaitAsync(Wait.Patience);
         Assert.Equal("User:alice", await ShowAsync(server, _ca.Token()));
         hanging.Response.Close(keys, willBlock: true);
         // Had alice waited for the end of the reading, the reason would be its timeout.

@@ -2,7 +2,6 @@ using System.Net.Sockets;
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
@@ -34,13 +33,13 @@ public sealed class SaslTests : IAsyncLifetime
 
     private static async Task<ErrorCode> SayAsync(BrokerClient client, string mechanism, string message)
     {
-        using var offer = await client.SendAsync(new SaslHandshakeRequest { Mechanism = mechanism }, 1, GuardedListener.Patience);
+        using var offer = await client.SendAsync(new SaslHandshakeRequest { Mechanism = mechanism }, 1, Wait.Patience);
         if (offer.Body.ErrorCode != ErrorCode.None)
             return offer.Body.ErrorCode;
         using var response = await client.SendAsync(
             new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes(message) },
             2,
-            GuardedListener.Patience
+            Wait.Patience
         );
         return response.Body.ErrorCode;
     }
@@ -101,7 +100,7 @@ public sealed class SaslTests : IAsyncLifetime
     {
         using var client = await Server.ConnectAsync();
         Assert.Equal(ErrorCode.SaslAuthenticationFailed, await SayAsync(client, mechanism, message));
-        await client.Closed.WaitAsync(GuardedListener.Patience);
+        await client.Closed.WaitAsync(Wait.Patience);
     }
 
     [Theory]
@@ -150,7 +149,7 @@ public sealed class SaslTests : IAsyncLifetime
         strangers.ForEach(stranger => stranger.Dispose());
 
         static async Task AssertClosedAsync(TcpClient client) =>
-            Assert.Equal(0, await client.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(GuardedListener.Patience));
+            Assert.Equal(0, await client.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(Wait.Patience));
     }
 
     [Fact]

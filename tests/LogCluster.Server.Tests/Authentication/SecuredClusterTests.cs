@@ -1,6 +1,4 @@
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 
 namespace LogCluster.Server.Tests.Authentication;
 
@@ -10,7 +8,7 @@ public sealed class SecuredClusterTests
     public async Task Three_blank_nodes_form_a_cluster_over_SASL_SSL_renew_their_logins_and_restart()
     {
         using var ca = new TestAuthority();
-        var addresses = Enumerable.Range(0, 6).Select(_ => $"127.0.0.1:{BrokerProcess.FreePort()}").ToArray();
+        var addresses = Enumerable.Range(0, 6).Select(_ => $"127.0.0.1:{Ports.Free()}").ToArray();
         string[] common =
         [
             ca.Trust,
@@ -88,7 +86,7 @@ public sealed class SecuredClusterTests
     public async Task A_node_without_security_says_so_and_loads_no_OpenSSL()
     {
         await using var node = await BrokerProcess.StartAsync(
-            $"listeners=PLAINTEXT://:{BrokerProcess.FreePort()}",
+            $"listeners=PLAINTEXT://:{Ports.Free()}",
             "listener.name.typo.ssl.client.auth=required"
         );
         Assert.DoesNotMatch("libssl", await File.ReadAllTextAsync($"/proc/{node.ProcessId}/maps"));

@@ -1,6 +1,3 @@
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
-
 namespace LogCluster.Server.Tests.Authentication;
 
 /// <summary>The process of a node with every mechanism, mutual TLS and HTTPS. Only alice may do anything.</summary>
@@ -12,13 +9,13 @@ public sealed class SecuredNode : IAsyncLifetime
 
     internal BrokerProcess Process { get; private set; } = null!;
 
-    public int SaslPort { get; } = BrokerProcess.FreePort();
+    public int SaslPort { get; } = Ports.Free();
 
     public string Sasl => $"127.0.0.1:{SaslPort}";
 
-    public string Ssl { get; } = $"127.0.0.1:{BrokerProcess.FreePort()}";
+    public string Ssl { get; } = $"127.0.0.1:{Ports.Free()}";
 
-    public string Https { get; } = $"https://127.0.0.1:{BrokerProcess.FreePort()}";
+    public string Https { get; } = $"https://127.0.0.1:{Ports.Free()}";
 
     public string AliceStore { get; private set; } = "";
 
@@ -86,14 +83,5 @@ public sealed class SecuredNode : IAsyncLifetime
     internal Tool Logctl(string address, string[] properties, params string[] words) =>
         new(Executables.Logctl, [.. words, "-b", address, "--command-config", Authority.Write("client.properties", properties)]);
 
-    internal static async Task StartAsync(BrokerProcess node)
-    {
-        var earlier = node.Lines.Length;
-        _ = node.Launch();
-        for (var i = 0; !node.Lines.Skip(earlier).Any(line => line.Contains(" is ready on ", StringComparison.Ordinal)); i++)
-        {
-            await Task.Delay(50);
-            Assert.True(i < 1_200 && !node.HasEnded, string.Join('\n', node.Lines));
-        }
-    }
+    internal static Task StartAsync(BrokerProcess node) => node.Launch();
 }

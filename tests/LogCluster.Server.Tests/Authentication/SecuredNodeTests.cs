@@ -3,8 +3,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Confluent.Kafka;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Security;
@@ -26,7 +24,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
             new PeerAddress("127.0.0.1", IPEndPoint.Parse(address).Port),
             "test",
             TimeProvider.System,
-            GuardedListener.Patience
+            Wait.Patience
         );
 
     [Theory]
@@ -137,7 +135,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     {
         using var owner = await ConnectAsync(node.Ssl, ByCertificate);
         var request = new CreateDelegationTokenRequest { MaxLifetimeMs = -1 };
-        using var token = await owner.SendAsync(request, 2, GuardedListener.Patience);
+        using var token = await owner.SendAsync(request, 2, Wait.Patience);
         var password = Convert.ToBase64String(token.Body.Hmac.Span);
         string[] login =
         [
@@ -146,7 +144,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         ];
         await node.Logctl(node.Sasl, login, "topics", "create", "delegated").OutputAsync();
         using var bearer = await ConnectAsync(node.Sasl, login);
-        using var further = await bearer.SendAsync(request, 2, GuardedListener.Patience);
+        using var further = await bearer.SendAsync(request, 2, Wait.Patience);
         Assert.Equal(Core.ErrorCode.DelegationTokenRequestNotAllowed, further.Body.ErrorCode);
     }
 
@@ -159,14 +157,14 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         using var token = await admin.SendAsync(
             new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = kind },
             3,
-            GuardedListener.Patience
+            Wait.Patience
         );
         var create = node.Logctl(node.Ssl, ByCertificate, kind, "create", kind, "--generate");
         Assert.Contains("still owns", (await create.TryAsync()).Errors, StringComparison.Ordinal);
         using var expired = await admin.SendAsync(
             new ExpireDelegationTokenRequest { Hmac = token.Body.Hmac, ExpiryTimePeriodMs = -1 },
             2,
-            GuardedListener.Patience
+            Wait.Patience
         );
         await create.OutputAsync();
     }
@@ -258,11 +256,11 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         var closed = silent.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(TimeSpan.FromSeconds(9.9));
         using var large = await ConnectAsync(node.Sasl, ByCertificate);
         await Assert.ThrowsAsync<IOException>(() =>
-            large.SendAsync(new SaslHandshakeRequest { Mechanism = new string('x', 5_000) }, 1, GuardedListener.Patience)
+            large.SendAsync(new SaslHandshakeRequest { Mechanism = new string('x', 5_000) }, 1, Wait.Patience)
         );
         using var wrong = await ConnectAsync(node.Sasl, ByCertificate);
         var clock = Stopwatch.StartNew();
-        using var refusal = await wrong.SendAsync(new SaslHandshakeRequest { Mechanism = "GSSAPI" }, 1, GuardedListener.Patience);
+        using var refusal = await wrong.SendAsync(new SaslHandshakeRequest { Mechanism = "GSSAPI" }, 1, Wait.Patience);
         Assert.True(clock.ElapsedMilliseconds >= 280);
         Assert.Equal(0, await closed);
     }

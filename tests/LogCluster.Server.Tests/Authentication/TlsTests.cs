@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using LogCluster.Interop.Processes;
 using LogCluster.Security.Tls;
 
 namespace LogCluster.Server.Tests.Authentication;

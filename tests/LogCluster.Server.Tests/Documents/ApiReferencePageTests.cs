@@ -1,5 +1,4 @@
 using LogCluster.Http;
-using LogCluster.Interop.Processes;
 using LogCluster.WebConsole.Api;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.AspNetCore.Builder;

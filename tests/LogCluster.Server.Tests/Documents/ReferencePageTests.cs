@@ -1,7 +1,6 @@
 using System.Reflection;
 using LogCluster.Broker;
 using LogCluster.Core;
-using LogCluster.Interop.Brokers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Logging;

@@ -1,7 +1,5 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Metrics;
-using LogCluster.Interop.Brokers;
-using LogCluster.Interop.Processes;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Server.Metrics;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -10,7 +8,7 @@ namespace LogCluster.Server.Tests.Metrics;
 
 public sealed class OtlpTests
 {
-    private readonly int _port = BrokerProcess.FreePort();
+    private readonly int _port = Ports.Free();
 
     [Theory]
     [InlineData("", "/v1/metrics")]
@@ -96,10 +94,6 @@ public sealed class OtlpTests
         Assert.Contains("OTEL_EXPORTER_OTLP", Assert.Single(result.Errors.Trim().Split('\n')), StringComparison.Ordinal);
     }
 
-    private static async Task LoggedAsync(BrokerProcess broker, string text)
-    {
-        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        while (!broker.Lines.Any(line => line.Contains(text, StringComparison.Ordinal)))
-            await Task.Delay(20, limit.Token);
-    }
+    private static Task LoggedAsync(BrokerProcess broker, string text) =>
+        Wait.UntilAsync(() => broker.Lines.Any(line => line.Contains(text, StringComparison.Ordinal)), goal: text);
 }

@@ -1,6 +1,5 @@
 using System.Collections;
 using LogCluster.Broker;
-using LogCluster.Interop.Processes;
 using LogCluster.Node.Settings;
 using LogCluster.Server.Configuration;
 

@@ -1,0 +1,97 @@
+using System.Diagnostics;
+using System.Globalization;
+using RabbitMQ.Client;
+using RabbitMQ.Client.Exceptions;
+
+namespace LogCluster.Harness.Nodes;
+
+/// <summary>One node of RabbitMQ on loopback, with its own port mapper. Disposing kills both and deletes the data.</summary>
+public sealed class RabbitNode : IAsyncDisposable
+{
+    private readonly string _directory = Directory.CreateTempSubdirectory("rabbit-").FullName;
+    private readonly Process _mapper;
+    private readonly Process _server;
+
+    /// <param name="port">The port of AMQP, for guest/guest. The node also takes the next two.</param>
+    public RabbitNode(string executable, int port)
+    {
+        Port = port;
+        _mapper = Start("epmd");
+        _server = Start(executable);
+    }
+
+    /// <summary>
+    /// Null if RabbitMQ is not installed. Debian's own folder comes last, but instead of its wrapper, which changes the user.
+    /// </summary>
+    public static string? Executable =>
+        $"{Environment.GetEnvironmentVariable("PATH")}:/usr/lib/rabbitmq/bin"
+            .Split(':')
+            .Where(folder => folder is not ("/usr/sbin" or "/sbin"))
+            .Select(folder => Path.Combine(folder, "rabbitmq-server"))
+            .FirstOrDefault(File.Exists);
+
+    public int Port { get; }
+
+    /// <summary>The process of the Erlang machine, which is known after the first connection.</summary>
+    public int ProcessId => int.Parse(File.ReadAllText($"{_directory}/pid"), CultureInfo.InvariantCulture);
+
+    /// <summary>Connects as soon as the node is ready.</summary>
+    public async Task<IConnection> ConnectAsync()
+    {
+        var factory = new ConnectionFactory { HostName = "127.0.0.1", Port = Port };
+        IConnection? connection = null;
+        try
+        {
+            await Wait.RetryAsync(
+                async () => connection = await factory.CreateConnectionAsync(),
+                e => e is BrokerUnreachableException && !_server.HasExited,
+                Wait.LongPatience
+            );
+            return connection!;
+        }
+        catch (Exception e) when (e is BrokerUnreachableException or TimeoutException)
+        {
+            throw new InvalidOperationException($"RabbitMQ did not start: {await File.ReadAllTextAsync($"{_directory}/out")}", e);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var process in new[] { _server, _mapper })
+        {
+            process.Kill(entireProcessTree: true);
+            await process.WaitForExitAsync();
+        }
+
+        _server.Dispose();
+        _mapper.Dispose();
+        Directory.Delete(_directory, recursive: true);
+    }
+
+    /// <summary>In a new session, which gives it a scheduling group apart from its clients.</summary>
+    private Process Start(string program) =>
+        Process.Start(
+            new ProcessStartInfo("setsid", ["sh", "-c", "exec \"$0\" >>\"$HOME/out\" 2>&1 </dev/null", program])
+            {
+                UseShellExecute = false,
+                WorkingDirectory = _directory,
+                Environment =
+                {
+                    ["HOME"] = _directory,
+                    ["ERL_EPMD_ADDRESS"] = "127.0.0.1",
+                    ["ERL_EPMD_PORT"] = (Port + 2).ToString(CultureInfo.InvariantCulture),
+                    ["RABBITMQ_NODENAME"] = "rabbit@localhost",
+                    ["RABBITMQ_NODE_IP_ADDRESS"] = "127.0.0.1",
+                    ["RABBITMQ_NODE_PORT"] = Port.ToString(CultureInfo.InvariantCulture),
+                    ["RABBITMQ_DIST_PORT"] = (Port + 1).ToString(CultureInfo.InvariantCulture),
+                    ["RABBITMQ_MNESIA_BASE"] = $"{_directory}/data",
+                    ["RABBITMQ_LOG_BASE"] = $"{_directory}/log",
+                    ["RABBITMQ_PID_FILE"] = $"{_directory}/pid",
+                    ["RABBITMQ_ENABLED_PLUGINS_FILE"] = $"{_directory}/plugins",
+                    ["RABBITMQ_CONFIG_FILE"] = $"{_directory}/rabbitmq",
+                    ["RABBITMQ_CONF_ENV_FILE"] = "/dev/null",
+                    ["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-kernel inet_dist_use_interface {127,0,0,1}",
+                },
+            }
+        )!;
+}

@@ -1,0 +1,25 @@
+namespace LogCluster.Harness.Processes;
+
+/// <summary>
+/// The programs under test: the native ones that <c>make</c> published, if they are newer than the sources, otherwise those of this build.
+/// A native <c>logctl</c> also starts many times faster. The variable NATIVE_PROGRAMS names a directory with both instead.
+/// </summary>
+public static class Executables
+{
+    public static string Server { get; } = Find("server", "LogCluster.Server", "logcluster");
+
+    public static string Logctl { get; } = Find("logctl", "LogCluster.Cli", "logctl");
+
+    private static string Find(string folder, string project, string name)
+    {
+        if (Environment.GetEnvironmentVariable("NATIVE_PROGRAMS") is { Length: > 0 } programs)
+            return Path.Combine(programs, name);
+        var published = Path.Combine(Repository.Root, "artifacts", folder, name);
+        if (File.Exists(published) && File.GetLastWriteTimeUtc(published) >= NewestSource())
+            return published;
+        return Path.Combine(Repository.Root, "artifacts/bin", project, new DirectoryInfo(AppContext.BaseDirectory).Name, name);
+    }
+
+    private static DateTime NewestSource() =>
+        Directory.EnumerateFiles(Path.Combine(Repository.Root, "src"), "*.cs", SearchOption.AllDirectories).Max(File.GetLastWriteTimeUtc);
+}
