@@ -1,0 +1,135 @@
+using LogCluster.Interop.Drivers;
+using LogCluster.Interop.Nodes;
+using Xunit.Abstractions;
+
+namespace LogCluster.Interop.Upgrades;
+
+/// <summary>
+/// Rolls three nodes under load from the program of <c>tests/setup/old-node</c> to the current one and back, twice.
+/// <para>
+/// A fourth node has the only replica of one target of the exchange, and of the dead letters. In the first two rolls it is paused. So each
+/// program takes over shipments that the other one has sent, and cannot know whether they arrive. In the other two rolls the shipments
+/// flow, and the nodes are killed.
+/// </para>
+/// </summary>
+[Trait("Category", "Long")]
+public sealed class RollingUpgradeTests(ITestOutputHelper output)
+{
+    private const string Backlog = "backlog";
+    private const int BacklogStep = 100;
+    private const int Rolls = 4;
+
+    private static readonly string[] OnFourthNode = [ExchangeApplication.FarTarget, QueueApplication.DeadLetters];
+
+    [Fact]
+    public async Task Nothing_is_lost_or_doubled_in_a_rolling_upgrade_and_on_the_way_back()
+    {
+        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node")) { TimeLimit = 3 * Wait.LongPatience };
+        var old = (await build.OutputAsync()).Trim();
+        await using var cluster = await BrokerCluster.StartReleaseAsync(
+            old,
+            "offsets.topic.num.partitions=3",
+            "share.coordinator.state.topic.num.partitions=3",
+            "group.share.min.record.lock.duration.ms=5000"
+        );
+        var bootstrap = cluster.Bootstrap;
+        var rolled = cluster.Nodes.ToList();
+        using var records = await RecordLoad.StartAsync(bootstrap, "records");
+        await using var exchange = await ExchangeApplication.StartAsync(bootstrap);
+        await using var queue = await QueueLoad.StartAsync(bootstrap);
+        await WriteBacklogAsync(bootstrap);
+        await ReadBacklogAsync(bootstrap, step: 0);
+
+        // Only now, so that it gets no replica of the topics above, nor of the internal ones.
+        var fourth = cluster.Nodes[await cluster.AddAsync() - 1];
+        await CreateOnFourthNodeAsync(bootstrap, ExchangeApplication.FarTarget);
+        await CreateOnFourthNodeAsync(bootstrap, QueueApplication.DeadLetters, "--config", "errors.deadletterqueue.group.enable=true");
+
+        for (var roll = 1; roll <= Rolls; roll++)
+        {
+            var isStalled = roll <= 2;
+            var program = roll % 2 == 1 ? Executables.Server : old;
+            await ShipmentsFlowAsync(bootstrap);
+            await exchange.LeavePendingAsync(roll);
+            if (isStalled)
+            {
+                fourth.Pause();
+                await Wait.ForAsync(() => BrokerCluster.LaggingTopicsAsync(rolled[0]), lagging => OnFourthNode.All(lagging.ContainsKey));
+            }
+
+            foreach (var node in rolled)
+            {
+                node.Executable = program;
+                await node.RestartAsync(killed: !isStalled);
+                await BrokerCluster.InSyncAsync(node, exceptTopics: OnFourthNode);
+                await records.WaitForProgressAsync();
+            }
+
+            if (isStalled)
+                fourth.Resume();
+            await BrokerCluster.InSyncAsync(rolled[0]);
+            await exchange.DecideAsync(roll);
+            await ReadBacklogAsync(bootstrap, roll);
+        }
+
+        await records.VerifyAsync();
+        output.WriteLine($"{records.AcknowledgedCount} records, {await queue.VerifyAsync()} jobs, {await exchange.VerifyAsync()} messages");
+        Assert.DoesNotContain(cluster.Nodes.SelectMany(node => node.Lines), line =>
+            line.Contains("Unexpected failure", StringComparison.Ordinal)
+        );
+    }
+
+    private static Task CreateOnFourthNodeAsync(string bootstrap, string topic, params string[] options) =>
+        Wait.RetryAsync(
+            () =>
+                QuorumText
+                    .Logctl(bootstrap, ["topics", "create", topic, "--assignment", "4", "--config", "min.insync.replicas=1", .. options])
+                    .RunAsync(),
+            e => e is InvalidOperationException
+        );
+
+    /// <summary>Completes when both topics of the fourth node have grown.</summary>
+    private static async Task ShipmentsFlowAsync(string bootstrap)
+    {
+        foreach (var topic in OnFourthNode)
+        {
+            var before = await EndOffsetAsync(bootstrap, topic);
+            await Wait.ForAsync(() => EndOffsetAsync(bootstrap, topic), end => end > before, Wait.LongPatience, $"a shipment to {topic}");
+        }
+    }
+
+    private static async Task<long> EndOffsetAsync(string bootstrap, string topic)
+    {
+        var end = 0L;
+        await Wait.RetryAsync(
+            () => Task.Run(() => end = StockClient.EndOffset(bootstrap, topic)),
+            e => e is Confluent.Kafka.KafkaException
+        );
+        return end;
+    }
+
+    private static async Task WriteBacklogAsync(string bootstrap)
+    {
+        await StockClient.CreateAsync(bootstrap, Backlog);
+        using var producer = StockClient.Producer(bootstrap, idempotent: true);
+        // A batch for each record, because a worker gets whole batches.
+        for (var number = 0; number < (Rolls + 1) * BacklogStep; number++)
+            await producer.ProduceAsync(Backlog, new() { Value = $"{number}" });
+        await QuorumText.Logctl(bootstrap, "config", "alter", "group/slow-workers", "--set", "share.auto.offset.reset=earliest").RunAsync();
+    }
+
+    /// <summary>A queue and a consumer group each read the next part of the backlog. They go on exactly where they stopped.</summary>
+    private static async Task ReadBacklogAsync(string bootstrap, int step)
+    {
+        foreach (var reader in new[] { "--share-group=slow-workers", "--group=slow-readers" })
+        {
+            var read = await QuorumText
+                .Logctl(bootstrap, "consume", Backlog, reader, "--follow", "--count", $"{BacklogStep}")
+                .OutputAsync();
+            Assert.Equal(
+                Enumerable.Range(step * BacklogStep, BacklogStep),
+                read.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(int.Parse)
+            );
+        }
+    }
+}
