@@ -1,7 +1,9 @@
+using LogCluster.Interop.Comparison;
 using LogCluster.Interop.Groups;
 using LogCluster.Interop.Matrix;
 using LogCluster.Interop.Mixed;
 using LogCluster.Interop.Nodes;
+using LogCluster.Interop.Upgrades;
 using LogCluster.Interop.WithKafka;
 using Xunit.Abstractions;
 
@@ -16,7 +18,9 @@ public sealed class LongestFirst : ITestCollectionOrderer
     [
         .. new[]
         {
+            typeof(RollingUpgradeTests),
             typeof(EveryClientReadsEveryOtherTests),
+            typeof(KafkaComparisonTests),
             typeof(MixedQuorumTests),
             typeof(MixedReplicationTests),
             typeof(MixedRollTests),

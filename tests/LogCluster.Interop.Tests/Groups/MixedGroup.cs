@@ -48,7 +48,8 @@ public abstract class MixedGroup : IAsyncLifetime
     }
 }
 
-/// <summary>Runs on one node.</summary>
+/// <summary>Repeats on one node what <see cref="ClusterMixedGroupTests"/> does on three.</summary>
+[Trait("Category", "Long")]
 public sealed class MixedGroupTests : MixedGroup
 {
     private protected override async Task<IBrokers> StartAsync() => await BrokerProcess.StartAsync($"num.partitions={Partitions}");

@@ -100,6 +100,7 @@ public sealed class EveryClientReadsAfterARollTests(ClusterMatrixFixture fixture
     public Task Each_client_reads_what_another_one_wrote(string writer, string codec, string reader) => ReadAsync(writer, codec, reader);
 
     [KafkaToolsTheory]
+    [Trait("Category", "Long")]
     [MemberData(nameof(KafkaConsole))]
     public Task Kafkas_console_tools_and_the_clients_read_each_other_unchanged(string writer, string codec, string reader) =>
         ReadAsync(writer, codec, reader);

@@ -5,6 +5,7 @@ using LogCluster.Interop.Drivers;
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>Apache Kafka and LogCluster copy what the other has compacted: a log with gaps.</summary>
+[Trait("Category", "Long")]
 public sealed class MixedCompactionTests
 {
     private const int Keys = 100;

@@ -1,6 +1,7 @@
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>Nodes of Apache Kafka and LogCluster replicate each other's partitions.</summary>
+[Trait("Category", "Long")]
 public sealed class MixedReplicationTests
 {
     [KafkaToolsFact]

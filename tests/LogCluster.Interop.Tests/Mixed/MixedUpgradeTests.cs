@@ -3,6 +3,7 @@ using LogCluster.Interop.Nodes;
 namespace LogCluster.Interop.Mixed;
 
 /// <summary>Upgrades kraft.version in a quorum of our controllers and one of Kafka 4.3 (KIP-853).</summary>
+[Trait("Category", "Long")]
 public sealed class MixedUpgradeTests
 {
     [FormerKafkaFact]

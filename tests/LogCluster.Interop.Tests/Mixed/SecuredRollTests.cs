@@ -30,6 +30,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
     public Task InitializeAsync() => SecurityFiles.CreateAsync(Path.Combine(_directory, "files"));
 
     [Fact]
+    [Trait("Category", "Long")]
     public async Task Three_nodes_are_rolled_from_plain_text_to_TLS_SCRAM_and_ACLs_under_load()
     {
         foreach (var node in _nodes)

@@ -21,11 +21,17 @@ public sealed class EveryOrderTests
     ];
 
     [Fact]
-    public async Task Acknowledged_records_survive_a_kill_a_pause_and_a_restart_in_every_order()
+    public Task Acknowledged_records_survive_a_kill_a_pause_and_a_restart() => SurviveAsync(Orders[..1]);
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public Task Acknowledged_records_survive_a_kill_a_pause_and_a_restart_in_every_order() => SurviveAsync(Orders);
+
+    private static async Task SurviveAsync(int[][] orders)
     {
         await using var cluster = await BrokerCluster.StartAsync();
         using var load = await RecordLoad.StartAsync(cluster.Bootstrap, Topic);
-        foreach (var order in Orders)
+        foreach (var order in orders)
         {
             var (killed, paused, restarted) = (cluster.Nodes[order[0]], cluster.Nodes[order[1]], cluster.Nodes[order[2]]);
             await killed.KillAsync();

@@ -8,6 +8,7 @@ namespace LogCluster.Interop.WithKafka;
 public sealed class KafkaInOurClusterTests
 {
     [KafkaToolsFact]
+    [Trait("Category", "Long")]
     public async Task Kafkas_brokers_register_host_topics_and_outlive_our_controllers()
     {
         await using var cluster = await BrokerCluster.StartAsync();

@@ -11,6 +11,7 @@ public sealed class KafkaToolsOnQuorumTests
     private const int Requests = 5;
 
     [KafkaToolsFact]
+    [Trait("Category", "Long")]
     public async Task Kafkas_tools_describe_a_quorum_of_three_and_read_its_logs_and_snapshots()
     {
         await using var cluster = await BrokerCluster.StartAsync("metadata.log.max.snapshot.interval.ms=1000");
