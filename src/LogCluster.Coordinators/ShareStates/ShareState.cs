@@ -5,7 +5,7 @@ namespace LogCluster.Coordinators.ShareStates;
 
 /// <summary>The stored state of one partition in one share group (KIP-932), or a change of it. Immutable.</summary>
 /// <param name="StateEpoch">Grows when somebody sets the start offset, which fences a leader that has the old state.</param>
-/// <param name="LeaderEpoch">Of the last partition leader that has read the state; -1 before the first.</param>
+/// <param name="LeaderEpoch">The epoch of the last partition leader that has read the state; -1 before the first.</param>
 /// <param name="StartOffset">All records below are done; -1 while it is not chosen, or has not changed.</param>
 /// <param name="DoneCount">The records above the start offset that are done; -1 if unknown.</param>
 public sealed record ShareState(int StateEpoch, int LeaderEpoch, long StartOffset, int DoneCount)
@@ -14,7 +14,7 @@ public sealed record ShareState(int StateEpoch, int LeaderEpoch, long StartOffse
 
     public static ShareState None { get; } = new(0, 0, NoOffset, -1);
 
-    /// <summary>An offset outside of these has not been delivered.</summary>
+    /// <summary>The states of the offsets that have been delivered or are done.</summary>
     public IReadOnlyList<StateRange> Ranges { get; init; } = [];
 
     public QueueNotes? Notes { get; init; }

@@ -4,8 +4,10 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.ShareStates;
 
 /// <summary>
-/// The share partitions of one partition of <c>__share_group_state</c>. The topic is not compacted: in each round the machine writes new
-/// snapshots, and in the next one it deletes the records before them.
+/// Stores the states of the share partitions that belong to one partition of <c>__share_group_state</c>. A state is a snapshot and the
+/// updates after it. A partition leader first reads it, which fences earlier leaders, and then writes changes. Those merge in any order
+/// (<see cref="StateRanges"/>), so a write may be late or repeated. A reset raises the state epoch, which fences the current leader.
+/// <para>The topic is not compacted: each round writes new snapshots, and the next round deletes the records before them.</para>
 /// </summary>
 internal sealed class ShareStateMachine(int shard, IShareContext context) : IStateMachine
 {
@@ -66,7 +68,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         return new([ShareStateRecords.Snapshot(key, (known?.SnapshotEpoch ?? -1) + 1, state, _timers.NowMs)], ErrorCode.None);
     }
 
-    /// <summary>Always writes, because only a committed record proves that this node still coordinates the state.</summary>
+    /// <summary>Gives a new leader the state. It always writes, because only a commit proves that this node still coordinates it.</summary>
     public Decision<(ErrorCode, ShareState)> Read(ShareKey key, int leaderEpoch)
     {
         if (!_states.TryGetValue(key, out var stored))
@@ -160,11 +162,13 @@ internal sealed class StoredShareState
 
     public StoredShareState(ShareState snapshot, int snapshotEpoch, long snapshotOffset)
     {
-        (Summary, SnapshotEpoch, SnapshotOffset) = (snapshot with { Ranges = [] }, snapshotEpoch, snapshotOffset);
+        Summary = snapshot with { Ranges = [] };
+        SnapshotEpoch = snapshotEpoch;
+        SnapshotOffset = snapshotOffset;
         Merge(snapshot.Ranges);
     }
 
-    /// <summary>Without the ranges.</summary>
+    /// <summary>The state without its ranges.</summary>
     public ShareState Summary { get; private set; }
 
     public ShareState Whole => Summary with { Ranges = [.. _ranges.All] };

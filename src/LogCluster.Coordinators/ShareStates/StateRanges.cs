@@ -22,7 +22,9 @@ public sealed class StateRanges
             Append(_ranges, added);
             return;
         }
-        var (from, merged, next) = (IndexOf(added.First - 1), new List<StateRange>(), added.First);
+        var merged = new List<StateRange>();
+        var next = added.First;
+        var from = IndexOf(added.First - 1);
         var to = from;
         for (; to < _ranges.Count && _ranges[to].First <= added.Last + 1; to++)
         {
@@ -59,11 +61,15 @@ public sealed class StateRanges
 
     private int IndexOf(long offset)
     {
-        var (low, high) = (0, _ranges.Count);
+        var low = 0;
+        var high = _ranges.Count;
         while (low < high)
         {
             var middle = (low + high) / 2;
-            (low, high) = _ranges[middle].Last < offset ? (middle + 1, high) : (low, middle);
+            if (_ranges[middle].Last < offset)
+                low = middle + 1;
+            else
+                high = middle;
         }
         return low;
     }

@@ -10,7 +10,7 @@ public sealed class Acquisition(string memberId, long endMs)
 
     public long EndMs => endMs;
 
-    /// <summary>In the order of their offsets, including those that it no longer holds.</summary>
+    /// <summary>The records that it has locked, by offset, including those that it no longer holds.</summary>
     public List<OpenRecord> Records { get; } = [];
 
     public IEnumerable<OpenRecord> Held => Records.Where(record => record.Holder == this);

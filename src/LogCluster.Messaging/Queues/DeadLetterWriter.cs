@@ -14,7 +14,7 @@ namespace LogCluster.Messaging.Queues;
 /// its records. While the topic is missing or refuses them, the records wait. One call at a time.
 /// </summary>
 /// <param name="pending">The shipment that the last leader may or may not have sent.</param>
-internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment? pending, QueueServices node)
+internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.StoredShipment? pending, QueueServices services)
 {
     private const string HeaderPrefix = "__dlq.errors.";
     private const string EnableKey = "errors.deadletterqueue.group.enable";
@@ -25,7 +25,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
 
     private static int LettersPerShipmentMax => Knob.Of(1_000);
 
-    private QueueNotes.Shipment? _pending = pending;
+    private QueueNotes.StoredShipment? _pending = pending;
     private ProducerTicket? _next;
 
     /// <summary>Completes when no record is dying, or the share partition is closed.</summary>
@@ -42,7 +42,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
         }
     }
 
-    private async Task PlanAsync(List<QueueNotes.Letter> letters, string topicName)
+    private async Task PlanAsync(List<QueueNotes.DeadLetter> letters, string topicName)
     {
         if (topicName.Length == 0)
         {
@@ -57,7 +57,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
         }
         var target = new TopicIdPartition(topic.Id, queue.Key.Partition.Partition % topic.Partitions.Count);
         if (_next?.Target != target)
-            _next = await node.Producer.TryBeginAsync() is { } id ? new(target, id, 0) : null;
+            _next = await services.Producer.TryBeginAsync() is { } id ? new(target, id, 0) : null;
         if (_next is null)
             return;
         var (room, count) = (Math.Min(RoomIn(topic), ShipmentBytesMax), 0);
@@ -74,27 +74,27 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
             Partition = target.Partition,
             ProducerId = _next.ProducerId,
             Sequence = _next.Sequence,
-            Letters = letters[..count],
+            DeadLetters = letters[..count],
         };
         queue.SetPending(_pending, []);
     }
 
-    private async Task SendAsync(QueueNotes.Shipment shipment)
+    private async Task SendAsync(QueueNotes.StoredShipment shipment)
     {
         var error = await queue.StoreAsync();
         if (error != ErrorCode.None)
             return;
         var ticket = new ProducerTicket(new(shipment.TopicId, shipment.Partition), shipment.ProducerId, shipment.Sequence);
-        if (node.Image.FindTopic(shipment.TopicId) is not { } topic)
+        if (services.Image.FindTopic(shipment.TopicId) is not { } topic)
         {
             End(null, []);
             return;
         }
-        error = await node.Producer.SendAsync(ticket, Compose(shipment.Letters, RoomIn(topic)));
-        if (node.Rules.IsShipped(error))
+        error = await services.Producer.SendAsync(ticket, Compose(shipment.DeadLetters, RoomIn(topic)));
+        if (services.Rules.IsShipped(error))
         {
-            queue.Obstacle = "";
-            End(ticket.After(shipment.Letters.Count), shipment.Letters);
+            queue.WaitReason = "";
+            End(ticket.After(shipment.DeadLetters.Count), shipment.DeadLetters);
         }
         else if (error.IsRetriable() || error == ErrorCode.InvalidTimestamp)
         {
@@ -109,7 +109,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
         }
     }
 
-    private void End(ProducerTicket? next, List<QueueNotes.Letter> shipped)
+    private void End(ProducerTicket? next, List<QueueNotes.DeadLetter> shipped)
     {
         (_pending, _next) = (null, next);
         queue.SetPending(null, shipped);
@@ -117,7 +117,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
 
     private Task WaitAsync(string reason)
     {
-        queue.Obstacle = Excerpt.Of(reason);
+        queue.WaitReason = Excerpt.Of(reason);
         queue.Group.OnStuck(queue.Source.TopicPartition, reason);
         return queue.PauseAsync(StuckPause);
     }
@@ -125,15 +125,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
     /// <summary>The broker writes with its own permissions, so a topic has to agree to it.</summary>
     private async Task<(TopicImage? Topic, string? Obstacle)> FindTopicAsync(string name)
     {
-        var prefix = node.Config.Text("errors.deadletterqueue.topic.name.prefix") ?? "";
+        var prefix = services.Config.Text("errors.deadletterqueue.topic.name.prefix") ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
             return (null, $"does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)");
         if (name == queue.Source.TopicPartition.Topic)
             return (null, "is the topic that it reads");
         if (
-            node.Image.FindTopic(name) is null
-            && node.Config.Flag("errors.deadletterqueue.auto.create.topics.enable")
-            && node.Topics is { } topics
+            services.Image.FindTopic(name) is null
+            && services.Config.Flag("errors.deadletterqueue.auto.create.topics.enable")
+            && services.Topics is { } topics
         )
             await topics.TryCreateAsync(
                 new()
@@ -144,18 +144,18 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
                     Configs = [new() { Name = EnableKey, Value = "true" }],
                 }
             );
-        if (node.Image.FindTopic(name) is not { } topic)
+        if (services.Image.FindTopic(name) is not { } topic)
             return (null, $"does not exist; create it with {EnableKey}=true");
         return ConfigsOf(topic).Flag(EnableKey) ? (topic, null) : (null, $"needs {EnableKey}=true");
     }
 
-    private TopicConfigs ConfigsOf(TopicImage topic) => new(node.Config, node.Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
+    private TopicConfigs ConfigsOf(TopicImage topic) => new(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
 
     private int RoomIn(TopicImage topic) =>
-        new DeliveryTarget(topic, TopicSettings.From(topic, node.Image, node.Config, node.Self, InstructionReader.For)).BatchBytesMax;
+        new DeliveryTarget(topic, TopicSettings.From(topic, services.Image, services.Config, services.Self, InstructionReader.For)).BatchBytesMax;
 
     /// <summary>One record for each letter. It only points to its origin if that is gone, too large, or not to be copied.</summary>
-    private IEnumerable<OutgoingRecord> Compose(List<QueueNotes.Letter> letters, int bytesMax)
+    private IEnumerable<OutgoingRecord> Compose(List<QueueNotes.DeadLetter> letters, int bytesMax)
     {
         var copies = queue.Group.Settings.CopiesRecords
             ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), bytesMax)
@@ -169,7 +169,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.Shipment
         }
     }
 
-    private RecordHeader[] HeadersOf(QueueNotes.Letter letter)
+    private RecordHeader[] HeadersOf(QueueNotes.DeadLetter letter)
     {
         var message = (DeathReason)letter.Reason switch
         {

@@ -5,12 +5,23 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>
-/// The pure core of a share partition (KIP-932): the open records between the start offset and the next offset to read from the log.
-/// Records that are done take no room, so one that waits does not hold up the others. Not thread-safe.
+/// The pure core of a share partition (KIP-932): it decides which member gets which record, and when a record is given up. It holds the
+/// open records between the start offset and the next offset to read from the log. Records that are done take no room, so one that waits
+/// does not hold up the others. It collects each change that must survive a fail-over; locks and timers do not. Not thread-safe.
 /// <code>
-/// Blocked -> Available -> Acquired -> Done
-///                ^         |    |      ^
-///                +- Waiting Archiving -+
+/// from        to          when
+/// Blocked     Available   no earlier record of its key is open; at once where keys are not ordered
+/// Blocked     BackingOff  a former leader has delivered it, so its lock or back-off may still run
+/// Blocked     Archiving   a former leader has given it up
+/// Available   Acquired    a member fetches it, which uses an attempt
+/// Available   Archiving   it has expired, or has no attempt left
+/// Available   Done        retention has deleted it
+/// Acquired    Acquired    the member renews its lock
+/// Acquired    Done        the member accepts it, or reports a gap
+/// Acquired    BackingOff  the member releases it, or the lock ends; without a back-off it is Available at once
+/// Acquired    Archiving   the member rejects it, or its last attempt ends
+/// BackingOff  Available   the back-off ends
+/// Archiving   Done        its dead letter is written; at once without a dead-letter topic
 /// </code>
 /// </summary>
 public sealed class DeliveryWindow
@@ -25,10 +36,12 @@ public sealed class DeliveryWindow
     private readonly Dictionary<uint, OpenRecord> _lastOfKey = [];
     private readonly PriorityQueue<OpenRecord, long> _available = new();
     private readonly PriorityQueue<OpenRecord, long> _backingOff = new();
-    private readonly List<Acquisition> _locks = [];
     private readonly SortedDictionary<long, OpenRecord> _archiving = [];
 
-    /// <summary>The stored states from <see cref="EndOffset"/> on.</summary>
+    /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
+    private readonly List<Acquisition> _locks = [];
+
+    /// <summary>The states that a former leader has stored for records from <see cref="EndOffset"/> on.</summary>
     private readonly StateRanges _ahead = new();
     private readonly List<StateRange> _changes = [];
     private long _nowMs;
@@ -37,7 +50,10 @@ public sealed class DeliveryWindow
 
     public DeliveryWindow(ShareState stored, QueueSettings settings, QueueRules rules, IQueueObserver observer)
     {
-        (Settings, _rules, _observer, DeadCount) = (settings, rules, observer, stored.Notes?.Dead ?? 0);
+        _rules = rules;
+        _observer = observer;
+        Settings = settings;
+        DeadCount = stored.Notes?.Dead ?? 0;
         foreach (var range in stored.Ranges)
             _ahead.Merge(range);
         MoveEnd(stored.StartOffset);
@@ -45,6 +61,7 @@ public sealed class DeliveryWindow
 
     public QueueSettings Settings { get; set; }
 
+    /// <summary>All records below this offset are done.</summary>
     public long StartOffset => _rules.StartOffset(Oldest?.Offset, EndOffset);
 
     /// <summary>The next offset to read from the log.</summary>
@@ -52,18 +69,19 @@ public sealed class DeliveryWindow
 
     public OpenRecord? Oldest => _open.First?.Value;
 
+    /// <summary>The number of records above the start offset that are done.</summary>
     public long DoneCount => EndOffset - StartOffset - _open.Count + _ahead.All.Sum(range => range.IsDone ? range.Count : 0);
 
     public int AvailableCount => _available.Count;
 
     public int AcquiredCount { get; private set; }
 
-    /// <summary>Blocked, in a back-off, or dead.</summary>
+    /// <summary>The number of records that are blocked, backing off or archiving.</summary>
     public int WaitingCount => _open.Count - AvailableCount - AcquiredCount;
 
     public long DeadCount { get; private set; }
 
-    /// <summary>In the order of their offsets.</summary>
+    /// <summary>The records that wait for their dead letters, by offset.</summary>
     public IReadOnlyCollection<OpenRecord> Archiving => _archiving.Values;
 
     public bool IsFull => _open.Count >= OpenRecordsMax;
@@ -96,13 +114,17 @@ public sealed class DeliveryWindow
     /// <param name="nowMs">On a monotonic clock.</param>
     public void Advance(long nowMs, long wallMs, long logStartOffset)
     {
-        (_nowMs, _wallMs, _logStartOffset) = (nowMs, wallMs, logStartOffset);
+        _nowMs = nowMs;
+        _wallMs = wallMs;
+        _logStartOffset = logStartOffset;
         SkipTo(logStartOffset, LossReason.Retention);
         while (_locks is [var first, ..] && first.EndMs <= nowMs)
             Release(first);
         while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= nowMs)
             Offer(_backingOff.Dequeue(), afterMs: 0);
         _ = NextAvailable();
+        Invariant.Check(_byOffset.Count == _open.Count && WaitingCount >= _backingOff.Count + _archiving.Count);
+        Invariant.Check(AcquiredCount >= _locks.Count && (AcquiredCount == 0) == (_locks.Count == 0));
     }
 
     /// <summary>Adds the record at <see cref="EndOffset"/>, which may then leap over records that are done.</summary>
@@ -171,7 +193,8 @@ public sealed class DeliveryWindow
                 break;
             taken.IsLastAttempt = isLast;
             _available.Dequeue();
-            (record.DeliveryCount, record.IsUnsent) = (count, false);
+            record.DeliveryCount = count;
+            record.IsUnsent = false;
             taken.SizeBytes += addedBytes;
             Lock(record, taken);
             if (_rules.StoresDeliveries)
@@ -180,7 +203,7 @@ public sealed class DeliveryWindow
         return taken.HeldCount > 0 ? taken : null;
     }
 
-    /// <summary>The records never left the broker, so they keep their attempt.</summary>
+    /// <summary>Takes back records that never left the broker. They keep their attempt.</summary>
     public void Undo(Acquisition acquisition)
     {
         foreach (var record in acquisition.Held)
@@ -194,32 +217,33 @@ public sealed class DeliveryWindow
     /// <summary>Applies all or nothing. Errors: INVALID_RECORD_STATE unless the member holds each record.</summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
     {
-        var verdicts = new List<(OpenRecord, AcknowledgeType)>();
+        var acknowledged = new List<(OpenRecord, AcknowledgeType)>();
         foreach (var acknowledgement in acknowledgements)
         {
             if (acknowledgement.Last >= EndOffset)
                 return ErrorCode.InvalidRecordState;
             for (var offset = acknowledgement.First; offset <= acknowledgement.Last; offset++)
             {
-                var (record, type) = (_byOffset.GetValueOrDefault(offset)?.Value, acknowledgement.TypeOf(offset));
+                var record = _byOffset.GetValueOrDefault(offset)?.Value;
+                var type = acknowledgement.TypeOf(offset);
                 if (
                     record?.Holder is { } holder
                     && _rules.MayAcknowledge(holder.MemberId, memberId)
                     && (type != AcknowledgeType.Renew || Settings.AllowsRenewal)
                 )
-                    verdicts.Add((record, type));
+                    acknowledged.Add((record, type));
                 else if (type != AcknowledgeType.Gap)
                     return ErrorCode.InvalidRecordState;
             }
         }
-        Apply(verdicts, NewLock(memberId));
+        Apply(acknowledged, NewLock(memberId));
         return ErrorCode.None;
     }
 
-    private void Apply(List<(OpenRecord, AcknowledgeType)> verdicts, Acquisition renewed)
+    private void Apply(List<(OpenRecord, AcknowledgeType)> acknowledged, Acquisition renewed)
     {
         var accepted = 0;
-        foreach (var (record, type) in verdicts)
+        foreach (var (record, type) in acknowledged)
         {
             Unlock(record);
             switch (type)
@@ -248,7 +272,7 @@ public sealed class DeliveryWindow
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
 
     /// <summary>Archives a dead record, even one that the window has not reached since it was loaded.</summary>
-    public void CompleteArchiving(QueueNotes.Letter letter, bool hasDeadLetter)
+    public void CompleteArchiving(QueueNotes.DeadLetter letter, bool hasDeadLetter)
     {
         if (_archiving.Remove(letter.Offset, out var record))
         {
@@ -265,6 +289,7 @@ public sealed class DeliveryWindow
         _observer.OnDead((DeathReason)letter.Reason, hasDeadLetter);
     }
 
+    /// <summary>The record that a member gets next. Records before it that cannot be delivered any more are given up here.</summary>
     private OpenRecord? NextAvailable()
     {
         while (_available.TryPeek(out var record, out _))
@@ -293,12 +318,14 @@ public sealed class DeliveryWindow
         if (acquisition.HeldCount == 0)
             _locks.Insert(_locks.FindLastIndex(held => held.EndMs <= acquisition.EndMs) + 1, acquisition);
         acquisition.Add(record);
+        record.MoveTo(RecordState.Acquired);
         AcquiredCount++;
     }
 
     private void Unlock(OpenRecord record)
     {
-        record.Holder!.HeldCount--;
+        Invariant.Check(record is { State: RecordState.Acquired, Holder.HeldCount: > 0 });
+        record.Holder.HeldCount--;
         if (record.Holder.HeldCount == 0)
             _locks.Remove(record.Holder);
         record.Holder = null;
@@ -325,6 +352,7 @@ public sealed class DeliveryWindow
 
     private void Offer(OpenRecord record, long afterMs)
     {
+        record.MoveTo(afterMs > 0 ? RecordState.BackingOff : RecordState.Available);
         // One more, because the clock counts whole milliseconds.
         if (afterMs > 0)
             _backingOff.Enqueue(record, _nowMs + afterMs + 1);
@@ -334,13 +362,14 @@ public sealed class DeliveryWindow
 
     private void BeginArchiving(OpenRecord record, DeathReason reason)
     {
+        record.MoveTo(RecordState.Archiving);
         record.Reason = reason;
         _archiving.Add(record.Offset, record);
         Unblock(record);
         if (Settings.DeadLetterTopic.Length > 0)
             RecordChange(record, DeliveryState.Archiving);
         else
-            CompleteArchiving(record.ToLetter(), hasDeadLetter: false);
+            CompleteArchiving(record.ToDeadLetter(), hasDeadLetter: false);
     }
 
     private void Lose(OpenRecord record, LossReason reason)
@@ -351,8 +380,9 @@ public sealed class DeliveryWindow
 
     private void Finish(OpenRecord record, DeliveryState state)
     {
-        _byOffset.Remove(record.Offset, out var node);
-        _open.Remove(node!);
+        record.MoveTo(RecordState.Done);
+        _byOffset.Remove(record.Offset, out var link);
+        _open.Remove(link!);
         RecordChange(record, state);
         Unblock(record);
     }
@@ -366,6 +396,7 @@ public sealed class DeliveryWindow
         record.NextOfKey = null;
     }
 
+    /// <summary>Moves the end to the offset, and on over records that a former leader was done with.</summary>
     private void MoveEnd(long offset)
     {
         EndOffset = _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? done.Last + 1 : offset;

@@ -8,9 +8,9 @@ namespace LogCluster.Messaging.Queues;
 /// This node's part of <c>share.max.records.per.second</c>: a token bucket with the fraction of the group's partitions that it leads.
 /// Thread-safe.
 /// </summary>
-public sealed class GroupRate(string groupId, QueueServices node)
+public sealed class GroupRate(string groupId, QueueServices services)
 {
-    /// <summary>How often a fetch without tokens looks again. </summary>
+    /// <summary>How often a fetch without tokens looks again.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
@@ -21,7 +21,7 @@ public sealed class GroupRate(string groupId, QueueServices node)
     private readonly Lock _lock = new();
     private double _tokens;
     private double _fraction;
-    private long _filledAt = node.Time.GetTimestamp();
+    private long _filledAt = services.Time.GetTimestamp();
     private long? _refreshedAt;
 
     /// <summary>Takes up to so many tokens. There are none until the group coordinator has named the partitions.</summary>
@@ -29,14 +29,17 @@ public sealed class GroupRate(string groupId, QueueServices node)
     {
         lock (_lock)
         {
-            var (now, rate) = (node.Time.GetTimestamp(), recordsPerSecond * _fraction);
-            _tokens = Math.Min(_tokens + (rate * node.Time.GetElapsedTime(_filledAt, now).TotalSeconds), 1 + (rate * BurstSeconds));
+            var now = services.Time.GetTimestamp();
+            var rate = recordsPerSecond * _fraction;
+            _tokens = Math.Min(_tokens + (rate * services.Time.GetElapsedTime(_filledAt, now).TotalSeconds), 1 + (rate * BurstSeconds));
             _filledAt = now;
-            if (_refreshedAt is not { } at || node.Time.GetElapsedTime(at, now) > RefreshInterval)
+            if (_refreshedAt is not { } at || services.Time.GetElapsedTime(at, now) > RefreshInterval)
             {
                 _refreshedAt = now;
                 RefreshAsync()
-                    .OnFailure(failure => node.Runtime.Failures.Report(FailureDomain.Coordinator, "the rate of a share group", failure));
+                    .OnFailure(failure =>
+                        services.Runtime.Failures.Report(FailureDomain.Coordinator, "the rate of a share group", failure)
+                    );
             }
             var taken = (int)Math.Min(wanted, _tokens);
             _tokens -= taken;
@@ -53,12 +56,12 @@ public sealed class GroupRate(string groupId, QueueServices node)
     private async Task RefreshAsync()
     {
         var request = new ShareGroupDescribeRequest { GroupIds = [groupId] };
-        var described = await node.Router.CallAsync(
-            node.Router.ShardOf(InternalTopic.Offsets, groupId),
-            () => node.Groups.DescribeAsync(request),
+        var described = await services.Router.CallAsync(
+            services.Router.ShardOf(InternalTopic.Offsets, groupId),
+            () => services.Groups.DescribeAsync(request),
             async leader =>
             {
-                using var response = await node.Router.SendAsync(leader, request, version: 1);
+                using var response = await services.Router.SendAsync(leader, request, version: 1);
                 return response.Body;
             },
             unreachable: new()
@@ -67,10 +70,10 @@ public sealed class GroupRate(string groupId, QueueServices node)
             .Groups.SelectMany(group => group.Members)
             .SelectMany(member => member.SubscribedTopicNames)
             .Distinct(StringComparer.Ordinal);
-        var partitions = topics.SelectMany(name => node.Image.FindTopic(name)?.Partitions.Values ?? []).ToList();
+        var partitions = topics.SelectMany(name => services.Image.FindTopic(name)?.Partitions.Values ?? []).ToList();
         if (partitions.Count == 0)
             return;
         lock (_lock)
-            _fraction = (double)partitions.Count(partition => partition.Leader == node.Self) / partitions.Count;
+            _fraction = (double)partitions.Count(partition => partition.Leader == services.Self) / partitions.Count;
     }
 }

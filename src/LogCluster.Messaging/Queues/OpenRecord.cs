@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Messaging.Queues;
@@ -9,10 +10,12 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
 
     public SourceBatch Batch => batch;
 
-    /// <summary>Set where keys are ordered. Two keys with one hash only wait for each other.</summary>
+    public RecordState State { get; private set; }
+
+    /// <summary>Orders the records of one key; null without such an order. Two keys with one hash only wait for each other.</summary>
     public uint? KeyHash { get; init; }
 
-    /// <summary>On the wall clock.</summary>
+    /// <summary>When its time to live ends, on the wall clock.</summary>
     public long ExpiresAtMs { get; init; } = long.MaxValue;
 
     public short DeliveryCount { get; set; }
@@ -20,14 +23,36 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
     /// <summary>Its last delivery was counted but never left the broker, so the next one has the same number.</summary>
     public bool IsUnsent { get; set; }
 
+    /// <summary>The lock on it, while it is acquired.</summary>
     public Acquisition? Holder { get; set; }
 
-    /// <summary>Set while its dead letter has to be written.</summary>
+    /// <summary>Why the group gave it up, while it is archiving.</summary>
     public DeathReason Reason { get; set; }
 
+    /// <summary>The record that is blocked behind this one.</summary>
     public OpenRecord? NextOfKey { get; set; }
 
-    public QueueNotes.Letter ToLetter() =>
+    /// <summary>Allows the transitions of the table above <see cref="DeliveryWindow"/>.</summary>
+    public void MoveTo(RecordState next)
+    {
+        Invariant.Check(
+            (State, next)
+                is
+                    (RecordState.Blocked or RecordState.Acquired, RecordState.Available or RecordState.BackingOff or RecordState.Archiving)
+                    or
+                    (RecordState.BackingOff, RecordState.Available)
+                    or
+                    (RecordState.Available, RecordState.Archiving)
+                    or
+                    (RecordState.Available or RecordState.Acquired, RecordState.Acquired or RecordState.Done)
+                    or
+                    (RecordState.Archiving, RecordState.Done)
+        );
+        Invariant.Check((Holder is not null) == (next == RecordState.Acquired));
+        State = next;
+    }
+
+    public QueueNotes.DeadLetter ToDeadLetter() =>
         new()
         {
             Offset = offset,
@@ -36,10 +61,21 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
         };
 }
 
+/// <summary>Where a record is on its way through a <see cref="DeliveryWindow"/>.</summary>
+public enum RecordState
+{
+    Blocked,
+    Available,
+    Acquired,
+    BackingOff,
+    Archiving,
+    Done,
+}
+
 /// <summary>The batch of a record. Consumers get whole batches, and the offsets that they may use.</summary>
 public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes, long TimestampMs);
 
-/// <summary>The numbers are stored.</summary>
+/// <summary>Why a group gives up a record. The numbers are stored.</summary>
 public enum DeathReason : sbyte
 {
     Rejected,

@@ -14,35 +14,36 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Messaging.Queues;
 
-/// <summary>The things that the share partitions of one group on this node have in common. Thread-safe.</summary>
-public sealed partial class QueueGroup(string id, QueueServices node) : IQueueObserver
+/// <summary>The settings, the rate limit and the reports that all share partitions of one group on this node use. Thread-safe.</summary>
+public sealed partial class QueueGroup(string id, QueueServices services) : IQueueObserver
 {
-    private readonly ILogger _logger = node.Runtime.Logging.Of(LogArea.Groups);
+    private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
     private volatile KnownSettings? _known;
 
     public string Id => id;
 
-    public GroupRate Rate { get; } = new(id, node);
+    public GroupRate Rate { get; } = new(id, services);
 
-    /// <summary>As the metadata has them now.</summary>
+    /// <summary>The settings of the group in the newest metadata.</summary>
     public QueueSettings Settings
     {
         get
         {
-            var (image, known) = (node.Image, _known);
+            var image = services.Image;
+            var known = _known;
             if (known?.ImageOffset != image.NextOffset)
-                _known = known = new(image.NextOffset, QueueSettings.Of(id, node.Config, image));
+                _known = known = new(image.NextOffset, QueueSettings.Of(id, services.Config, image));
             return known.Settings;
         }
     }
 
-    public void OnAccepted(int count) => node.Metrics?.Accepted(id, count);
+    public void OnAccepted(int count) => services.Metrics?.Accepted(id, count);
 
-    public void OnDead(DeathReason reason, bool hasDeadLetter) => node.Metrics?.Dead(id, reason, hasDeadLetter);
+    public void OnDead(DeathReason reason, bool hasDeadLetter) => services.Metrics?.Dead(id, reason, hasDeadLetter);
 
     public void OnLost(LossReason reason, long count)
     {
-        node.Metrics?.Lost(id, reason, count);
+        services.Metrics?.Lost(id, reason, count);
         LogQueueRecordsLost(_logger, Excerpt.Of(id), count, reason);
     }
 
@@ -79,10 +80,10 @@ public sealed record QueueServices(
     QueueRules Rules
 )
 {
-    /// <summary>Set once the broker can reach a controller.</summary>
+    /// <summary>Creates dead-letter topics; null until the broker can reach a controller.</summary>
     public TopicCreator? Topics { get; set; }
 
-    /// <summary>Null on a node that measures nothing.</summary>
+    /// <summary>Counts how records end; null on a node that measures nothing.</summary>
     public QueueMetrics? Metrics { get; set; }
 
     public TimeProvider Time => Runtime.Time;

@@ -66,7 +66,8 @@ public sealed class QueueLogReader(Partition partition)
     /// <summary>Looks into a batch only if the group needs its keys or times, or compaction has removed records from it.</summary>
     private static void Admit(in RecordBatchView batch, DeliveryWindow window)
     {
-        var (header, settings) = (batch.Header, window.Settings.Scan);
+        var header = batch.Header;
+        var settings = window.Settings.Scan;
         var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
         if (settings.OrdersByKey || settings.TtlMs is not null || header.RecordCount <= header.LastOffsetDelta)
         {
@@ -162,7 +163,8 @@ public sealed class QueueLogReader(Partition partition)
             slices.Clear();
             return new(only);
         }
-        var (joined, at) = (new byte[slices.Sum(slice => slice.Length)], 0);
+        var joined = new byte[slices.Sum(slice => slice.Length)];
+        var at = 0;
         foreach (var slice in slices)
         {
             slice.CopyTo(0, joined.AsSpan(at, slice.Length));

@@ -13,6 +13,7 @@ public class QueueRules
     /// <summary>A member whose lock has expired must not decide about a record that another one works on.</summary>
     public virtual bool MayAcknowledge(string holder, string member) => holder == member;
 
+    /// <summary>A member has its record alone for the whole lock duration.</summary>
     public virtual long LockEndMs(long nowMs, int lockMs) => nowMs + lockMs;
 
     public virtual bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit;

@@ -23,10 +23,10 @@ public sealed record QueueSettings
 
     public long BackoffMaxMs { get; init; }
 
-    /// <summary>For the whole group; 0 for no limit.</summary>
+    /// <summary>Limits the deliveries of the whole group; 0 for no limit.</summary>
     public int RecordsPerSecond { get; init; }
 
-    /// <summary>Empty if the group drops its dead records.</summary>
+    /// <summary>Takes the records that the group gives up; empty if the group drops them.</summary>
     public string DeadLetterTopic { get; init; } = "";
 
     public bool CopiesRecords { get; init; }
@@ -37,9 +37,9 @@ public sealed record QueueSettings
     public long BackoffAfter(int deliveryCount) =>
         (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
 
-    public static QueueSettings Of(string groupId, NodeConfig node, MetadataImage image)
+    public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image)
     {
-        var config = new GroupConfig(groupId, node, image);
+        var config = new GroupConfig(groupId, defaults, image);
         var hasDeadLetters = image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) >= FeatureLevels.DeadLettersShareVersion;
         var ttlMs = config.Long("share.record.ttl.ms");
         return new()

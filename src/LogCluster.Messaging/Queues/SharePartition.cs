@@ -7,11 +7,15 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>
-/// One partition as a queue of one share group (KIP-932), for one leader epoch. It drives a <see cref="DeliveryWindow"/>: it loads the
-/// state, fills the window from the log, and stores the changes of all members together, one write at a time. Once closed it is replaced.
-/// Thread-safe.
+/// One partition as a queue of one share group (KIP-932), for one leader epoch: the driver of a <see cref="DeliveryWindow"/>.
+/// <code>
+/// a request   acknowledges or acquires in the window, under the lock, and waits in StoreAsync before it responds
+/// the loop    takes the changes of all members from the window, and writes them to the share coordinator, one write at a time
+/// </code>
+/// So no member learns of a change that a new leader would not know. The coordinator fences the writes of a former leader. A share
+/// partition that is closed or fenced is never repaired: the next fetch loads a new one. Thread-safe.
 /// </summary>
-public sealed class SharePartition(QueueGroup group, Partition partition, QueueServices node)
+public sealed class SharePartition(QueueGroup group, Partition partition, QueueServices services)
 {
     /// <summary>An idle queue looks this often for expired and deleted records, and for a change of its settings.</summary>
     private const int TickMs = 1_000;
@@ -27,16 +31,19 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     private readonly Lock _lock = new();
     private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
-    private readonly long _createdAt = node.Time.GetTimestamp();
-    private readonly OffsetMonitor _wakes = new(node.Time);
+    private readonly long _createdAt = services.Time.GetTimestamp();
+    private readonly OffsetMonitor _wakes = new(services.Time);
 
     /// <summary>The number of completed writes.</summary>
-    private readonly OffsetMonitor _stored = new(node.Time);
+    private readonly OffsetMonitor _stored = new(services.Time);
     private DeliveryWindow? _window;
+
+    /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
     private ShareState _written = ShareState.None;
-    private QueueNotes.Shipment? _pending;
+    private QueueNotes.StoredShipment? _pending;
     private long _writeCount;
     private long _verifyAtMs;
+    private bool _mustWrite = true;
     private bool _hasWaitingFetches;
 
     public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
@@ -44,24 +51,25 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public QueueGroup Group => group;
 
     /// <summary>Why its dead letters wait; empty if they do not.</summary>
-    public string Obstacle { get; set; } = "";
+    public string WaitReason { get; set; } = "";
 
     public Partition Source => partition;
 
     public QueueLogReader Log { get; } = new(partition);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
-    public OffsetMonitor Offers { get; } = new(node.Time);
+    public OffsetMonitor Offers { get; } = new(services.Time);
 
     public bool IsClosed => _stored.IsClosed || !partition.Producing.CanAppendAs(_epoch);
 
-    private long NowMs => (long)node.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
+    private long NowMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
     public async Task RunAsync()
     {
         var error = await LoadAsync();
-        var (letters, shipping) = (new DeadLetterWriter(this, _pending, node), Task.CompletedTask);
+        var letters = new DeadLetterWriter(this, _pending, services);
+        var shipping = Task.CompletedTask;
         while (error == ErrorCode.None && !IsClosed && !Use(MustReload))
         {
             var wakes = _wakes.Current;
@@ -89,22 +97,22 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         Offers.Close();
     }
 
-    /// <summary>Ends early when the share partition closes.</summary>
+    /// <summary>Waits for a time, or until the share partition closes.</summary>
     public async Task PauseAsync(TimeSpan pause) => await _stored.WaitForAsync(long.MaxValue, pause);
 
-    /// <summary>Nothing is acquired while the state is being loaded. The records may leave only after <see cref="StoreAsync"/>.</summary>
+    /// <summary>Locks records for a member, unless the state is being loaded. They may leave only after <see cref="StoreAsync"/>.</summary>
     public (ErrorCode Error, Acquisition? Taken) Acquire(string memberId, AcquireLimits limits)
     {
         lock (_lock)
         {
-            var (error, taken, hasMoved) = Use(window =>
+            var error = ErrorCode.None;
+            var hasMoved = false;
+            var taken = Use(window =>
             {
                 var endOffset = window.EndOffset;
-                return (
-                    Fill(window, Math.Min(limits.Records, window.Settings.LocksMax)),
-                    IsOutdated(window) ? null : window.Acquire(memberId, limits),
-                    window.EndOffset > endOffset
-                );
+                error = Fill(window, Math.Min(limits.Records, window.Settings.LocksMax));
+                hasMoved = window.EndOffset > endOffset;
+                return IsOutdated(window) ? null : window.Acquire(memberId, limits);
             });
             _hasWaitingFetches |= taken is null;
             // The loop stores the skipped records, and wakes this fetch if there are more.
@@ -116,7 +124,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     public void Undo(Acquisition acquisition) => Change(window => window.Undo(acquisition));
 
-    /// <summary>The result holds only after <see cref="StoreAsync"/>.</summary>
+    /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements) =>
         Use<ErrorCode?>(window => window.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
 
@@ -126,15 +134,15 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
     /// <summary>The first dead records, by offset.</summary>
-    public List<QueueNotes.Letter> NextLetters(int countMax) =>
-        Use(window => window.Archiving.Take(countMax).Select(record => record.ToLetter()).ToList())!;
+    public List<QueueNotes.DeadLetter> NextLetters(int countMax) =>
+        Use(window => window.Archiving.Take(countMax).Select(record => record.ToDeadLetter()).ToList())!;
 
     /// <summary>Sets the shipment that is on its way, and archives the records of the last one, in one write.</summary>
-    public void SetPending(QueueNotes.Shipment? pending, List<QueueNotes.Letter> buried, bool haveDeadLetters = true) =>
+    public void SetPending(QueueNotes.StoredShipment? pending, List<QueueNotes.DeadLetter> archived, bool haveDeadLetters = true) =>
         Change(window =>
         {
             _pending = pending;
-            buried.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
+            archived.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
         });
 
     /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
@@ -142,7 +150,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     {
         long needed;
         lock (_lock)
-            needed = _writeCount + (_window?.HasChanges == true || _pending != _written.Notes?.Pending ? 1 : 0);
+            needed = _writeCount + (_window?.HasChanges == true || _pending != _written.Notes?.InFlight ? 1 : 0);
         Wake();
         return await _stored.WaitForAsync(needed, StoreTimeout) switch
         {
@@ -152,12 +160,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         };
     }
 
-    /// <summary>Null while the state is being loaded.</summary>
+    /// <summary>Counts the records by state, for metrics; null while the state is being loaded.</summary>
     public QueueFigures? Measure() =>
         Use(window =>
         {
             var open = Math.Max(0, partition.HighWatermark.Current - window.StartOffset - window.DoneCount);
-            var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs ? Math.Max(0, node.Runtime.NowMs - writtenMs) : 0;
+            var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs ? Math.Max(0, services.Runtime.NowMs - writtenMs) : 0;
             return new QueueFigures(
                 Math.Max(0, open - window.AcquiredCount - window.WaitingCount),
                 window.AcquiredCount,
@@ -169,33 +177,30 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     private async Task<ErrorCode> LoadAsync()
     {
-        var (error, state) = await node.States.ReadAsync(Key, _epoch.Value);
+        var (error, state) = await services.States.ReadAsync(Key, _epoch.Value);
         if (error == ErrorCode.InvalidRequest)
             group.OnStuck(partition.TopicPartition, "it has no state there; if that lasts, stop its members and reset its offsets");
         if (error != ErrorCode.None)
             return error;
         var settings = group.Settings;
-        var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, node.Runtime.NowMs);
-        var window = new DeliveryWindow(state with { StartOffset = startOffset }, settings, node.Rules, group);
+        var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, services.Runtime.NowMs);
+        var window = new DeliveryWindow(state with { StartOffset = startOffset }, settings, services.Rules, group);
         // New records will get offsets that count as done.
         if (window.StartOffset + window.DoneCount - partition.Log.LogEndOffset is > 0 and var missing)
             group.OnLost(LossReason.Truncation, missing);
         lock (_lock)
         {
-            // No window has a negative count of dead records, which forces a first write.
+            _window = window;
             // Skips one serial number, because the last write of the predecessor may still be on its way.
-            (_window, _written) = (
-                window,
-                state with
-                {
-                    Ranges = [],
-                    Notes = new() { Serial = (state.Notes?.Serial ?? 0) + 1, Dead = -1 },
-                }
-            );
+            _written = state with
+            {
+                Ranges = [],
+                Notes = new() { Serial = (state.Notes?.Serial ?? 0) + 1 },
+            };
             _pending =
-                state.Notes?.Pending is { } pending
-                && !pending.Letters.TrueForAll(letter => IsDone(letter.Offset))
-                && node.Rules.RepeatsPendingShipment
+                state.Notes?.InFlight is { } pending
+                && !pending.DeadLetters.TrueForAll(letter => IsDone(letter.Offset))
+                && services.Rules.RepeatsPendingShipment
                     ? pending
                     : null;
         }
@@ -205,20 +210,28 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             offset < startOffset || state.Ranges.Any(range => range.IsDone && range.First <= offset && offset <= range.Last);
     }
 
+    /// <summary>
+    /// The next write to the coordinator: the changed ranges, with the start offset and the counts. If nothing has changed it is null, or
+    /// from time to time an empty write, which only checks that this leader is not fenced.
+    /// </summary>
     private ShareState? NextChange(DeliveryWindow window)
     {
         // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = Fill(window, window.HasStoredAhead ? int.MaxValue : 1);
         var last = _written.Notes!;
-        var obstacle = window.Archiving.Count > 0 ? Obstacle : "";
+        var waitReason = window.Archiving.Count > 0 ? WaitReason : "";
         var isSame =
-            !window.HasChanges
-            && last.Obstacle == obstacle
-            && (last.Acquired, last.Waiting, last.Dead, last.Pending)
+            !_mustWrite
+            && !window.HasChanges
+            && last.Obstacle == waitReason
+            && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
                 == (window.AcquiredCount, window.WaitingCount, window.DeadCount, _pending);
         if (isSame && NowMs < _verifyAtMs)
             return null;
-        (_writeCount, _verifyAtMs) = (_writeCount + 1, NowMs + VerifyIntervalMs);
+        Invariant.Check(_stored.Current == _writeCount);
+        _writeCount++;
+        _verifyAtMs = NowMs + VerifyIntervalMs;
+        _mustWrite = false;
         if (isSame)
             return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
         return _written = new(_written.StateEpoch, _epoch.Value, window.StartOffset, (int)Math.Min(window.DoneCount, int.MaxValue))
@@ -230,8 +243,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Acquired = window.AcquiredCount,
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
-                Pending = _pending,
-                Obstacle = obstacle,
+                InFlight = _pending,
+                Obstacle = waitReason,
             },
         };
     }
@@ -240,7 +253,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     {
         while (true)
         {
-            var error = await node.States.WriteAsync(Key, change);
+            var error = await services.States.WriteAsync(Key, change);
             if (error == ErrorCode.None)
                 _stored.Advance(_writeCount);
             if (!error.IsRetriable() || error == ErrorCode.FencedLeaderEpoch || IsClosed)
@@ -249,6 +262,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         }
     }
 
+    /// <summary>Reads the log into the window until so many records are available.</summary>
     private ErrorCode Fill(DeliveryWindow window, int wanted)
     {
         var error = ErrorCode.None;
@@ -270,12 +284,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The group has other settings for the records that enter the window.</summary>
     private bool IsOutdated(DeliveryWindow window) => group.Settings.Scan != window.Settings.Scan;
 
-    /// <summary>Locks are not stored, so they must have ended first.</summary>
+    /// <summary>An outdated window is loaded again, but only when its locks have ended, because they are not stored.</summary>
     private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { AcquiredCount: 0, HasChanges: false };
 
     private bool CanScan(DeliveryWindow window) => window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
 
-    private void Advance(DeliveryWindow window) => window.Advance(NowMs, node.Runtime.NowMs, partition.Log.LogStartOffset);
+    private void Advance(DeliveryWindow window) => window.Advance(NowMs, services.Runtime.NowMs, partition.Log.LogStartOffset);
 
     /// <summary>Runs on the window at the current time. Returns the default before there is one.</summary>
     private T? Use<T>(Func<DeliveryWindow, T> use)

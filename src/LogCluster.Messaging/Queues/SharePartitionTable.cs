@@ -6,7 +6,7 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>The share partitions that this node leads. The first fetch of a group loads one. Thread-safe.</summary>
-public sealed class SharePartitionTable(PartitionTable partitions, QueueServices node)
+public sealed class SharePartitionTable(PartitionTable partitions, QueueServices services)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
@@ -27,7 +27,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             return _byGroup.TryGetValue(groupId, out var queues) ? [.. queues.Values] : [];
     }
 
-    /// <summary>Null if this node does not lead the partition.</summary>
+    /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
     internal SharePartition? Open(ShareKey key)
     {
         lock (_lock)
@@ -39,7 +39,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             known?.Close();
             if (_isStopped || partitions.Find(key.Partition.TopicId, key.Partition.Partition) is not { CanAppend: true } partition)
                 return null;
-            var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, node), partition, node);
+            var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, services), partition, services);
             _byGroup[key.GroupId] = queues ??= [];
             queues[key.Partition] = queue;
             Run(queue);
@@ -65,7 +65,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         {
             // The partition deals with its own disk. The next fetch loads the state again.
             if (e is not IOException && !queue.IsClosed)
-                node.Runtime.Failures.Report(FailureDomain.Partition, queue.Source.TopicPartition.ToString(), e);
+                services.Runtime.Failures.Report(FailureDomain.Partition, queue.Source.TopicPartition.ToString(), e);
             await queue.PauseAsync(TimeSpan.FromSeconds(1));
         }
         queue.Close();

@@ -17,7 +17,8 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
 
     public async Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset)
     {
-        var (error, startedAt) = (Unreachable, time.GetTimestamp());
+        var error = Unreachable;
+        var startedAt = time.GetTimestamp();
         await router.RetryAsync(FirstPause, InitializePatience / 4, async () =>
         {
             error = await TryInitializeAsync(key, stateEpoch, startOffset);
