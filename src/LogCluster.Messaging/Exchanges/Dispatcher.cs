@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
 using LogCluster.Metadata.Configuration;
@@ -7,35 +8,41 @@ using LogCluster.Rules;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>
-/// Decides the fate of each message of one partition of an exchange: it waits in the <see cref="MessageSchedule"/>, is dropped, or goes to
-/// the <see cref="Outboxes"/>. Not thread-safe.
+/// The core of an exchange: it decides where each message of one partition goes next. All its state is in the store, so a commit keeps or
+/// loses a step as a whole. Not thread-safe.
+/// <code>
+/// input               what happens
+/// send                a duplicate is dropped; a message with a delay enters the schedule; any other is routed
+/// prepare             it enters the schedule until its first check-back, in place of prepared messages with its id
+/// commit              the prepared messages with its id go on like a send
+/// rollback            the prepared messages with its id leave the schedule
+/// cancel, replace     all messages with its id leave the schedule; a replace then goes on like a send, but is never a duplicate
+/// due, deliverable    it is routed; a cron message also enters the schedule again
+/// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
+/// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
+/// </code>
 /// </summary>
 internal sealed class Dispatcher
 {
-    private const int NotPrepared = -1;
-
     private readonly ExchangeContext _exchange;
     private readonly MessageSchedule _schedule;
-    private readonly Outboxes _outboxes;
+    private readonly IOutboxes _outboxes;
 
-    /// <summary>The hash of an identity to the time of its append.</summary>
+    /// <summary>Maps the hash of each identity in the deduplication window to the time of its append.</summary>
     private readonly SortedTree _seen;
 
-    /// <summary>(serial, 0) to the message.</summary>
+    /// <summary>The messages that wait for a change of the routes, under the key (serial, 0).</summary>
     private readonly SortedTree _unroutable;
 
     private long _lastAppendMs;
 
-    public Dispatcher(ExchangeContext exchange, MessageSchedule schedule, Outboxes outboxes)
+    public Dispatcher(ExchangeContext exchange, MessageSchedule schedule, IOutboxes outboxes)
     {
-        (_exchange, _schedule, _outboxes, _seen, _unroutable) = (
-            exchange,
-            schedule,
-            outboxes,
-            exchange.Store["seen"],
-            exchange.Store["unroutable"]
-        );
-        _seen.IsHashed = true;
+        _exchange = exchange;
+        _schedule = schedule;
+        _outboxes = outboxes;
+        _unroutable = exchange.Store.Tree("unroutable");
+        _seen = exchange.Store.Tree("seen", isHashed: true);
         _seen.IsObsolete = entry => _lastAppendMs - MessageIds.DecodeTime(entry.Value) >= Settings.DeduplicationWindowMs;
     }
 
@@ -45,7 +52,7 @@ internal sealed class Dispatcher
 
     private ExchangeState State => _exchange.State;
 
-    /// <summary>False if the turn is full, and the record has to be offered again.</summary>
+    /// <summary>Takes the next record of the exchange's log. False if the turn is full, and the record has to be offered again.</summary>
     public bool TryAccept(ExchangeMessage message, long appendedMs)
     {
         _lastAppendMs = appendedMs;
@@ -68,7 +75,7 @@ internal sealed class Dispatcher
                 ScheduleOrRoute(message, appendedMs);
                 break;
             case ExchangeAction.Prepare:
-                message.Checks = 0;
+                message.MoveTo(MessageState.Prepared);
                 _schedule.Add(message, appendedMs + Settings.CheckIntervalMs);
                 break;
         }
@@ -81,7 +88,7 @@ internal sealed class Dispatcher
     {
         foreach (var message in _schedule.TakeDue(horizonMs, _exchange.RoutedBytesPerTurn))
         {
-            if (message.Checks != NotPrepared)
+            if (message.State() != MessageState.Deliverable)
             {
                 CheckBack(message);
                 continue;
@@ -89,10 +96,8 @@ internal sealed class Dispatcher
 
             Route(message.Cron is null ? message : message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
             // The times that were missed during an outage count as one.
-            if (
-                message.Cron is { } cron
-                && InstructionReader.NextOccurrenceMs(cron, Math.Max(message.DueMs, _exchange.NowMs)) is { } nextMs
-            )
+            var afterMs = Math.Max(message.DueMs, _exchange.NowMs);
+            if (message.Cron is { } cron && InstructionReader.NextOccurrenceMs(cron, afterMs) is { } nextMs)
             {
                 message.DueMs = nextMs;
                 _schedule.Add(message, nextMs);
@@ -104,13 +109,13 @@ internal sealed class Dispatcher
     public bool Reroute()
     {
         if (State.RoutesHash != _exchange.Instructions.Router.Hash)
-            (State.RoutesHash, State.RerouteBelowSerial) = (_exchange.Instructions.Router.Hash, State.NextSerial);
-        if (
-            StoreEntry
-                .Split(_unroutable.All().TakeWhile(entry => entry.Key.High < State.RerouteBelowSerial), _exchange.RoutedBytesPerTurn)
-                .FirstOrDefault()
-            is not { } some
-        )
+        {
+            State.RoutesHash = _exchange.Instructions.Router.Hash;
+            State.RerouteBelowSerial = State.NextSerial;
+        }
+
+        var untried = _unroutable.All().TakeWhile(entry => entry.Key.High < State.RerouteBelowSerial);
+        if (StoreEntry.Split(untried, _exchange.RoutedBytesPerTurn).FirstOrDefault() is not { } some)
             return false;
         _unroutable.TrimThrough(some[^1].Key);
         State.Unroutable -= some.Count;
@@ -118,7 +123,7 @@ internal sealed class Dispatcher
         return true;
     }
 
-    /// <summary>Null for a bad header, which only a leader of Kafka lets into the log.</summary>
+    /// <summary>Reads the headers. Null if a bad one, which only a leader of Kafka lets into the log, has made a dead letter.</summary>
     private ExchangeAction? ActionOf(ExchangeMessage message, long appendedMs)
     {
         try
@@ -136,12 +141,11 @@ internal sealed class Dispatcher
     /// <summary>Commits or removes the pending messages with this id. False if the turn was too short for all of them.</summary>
     private bool TryApplyToPending(ReadOnlyMemory<byte> id, ExchangeAction action, long appendedMs)
     {
-        var (earlier, room, isDone) = (new List<Scheduled>(), (long)ExchangeContext.TurnBytes, true);
-        foreach (
-            var found in _schedule
-                .Find(id)
-                .Where(found => action is ExchangeAction.Cancel or ExchangeAction.Replace || found.Message.Checks != NotPrepared)
-        )
+        var takesAll = action is ExchangeAction.Cancel or ExchangeAction.Replace;
+        var earlier = new List<Scheduled>();
+        long room = ExchangeContext.TurnBytes;
+        var isDone = true;
+        foreach (var found in _schedule.Find(id).Where(found => takesAll || found.Message.State() != MessageState.Deliverable))
         {
             isDone = room > 0;
             if (!isDone)
@@ -157,13 +161,14 @@ internal sealed class Dispatcher
             _schedule.Remove(found);
             if (action == ExchangeAction.Commit)
             {
-                (found.Message.Checks, found.Message.DueMs) = (NotPrepared, Math.Max(found.Message.DueMs, appendedMs));
+                found.Message.MoveTo(MessageState.Deliverable);
+                found.Message.DueMs = Math.Max(found.Message.DueMs, appendedMs);
                 AcceptUnlessDuplicate(found.Message, appendedMs);
                 continue;
             }
 
             // Forget the id of a cancelled message, so that a resend is no duplicate.
-            if (found.Message.Checks == NotPrepared && IdentityOf(found.Message) is { } identity)
+            if (found.Message.State() == MessageState.Deliverable && IdentityOf(found.Message) is { } identity)
                 _seen.Delete(identity);
             _exchange.Count(ExchangeOutcome.Cancelled);
         }
@@ -211,8 +216,10 @@ internal sealed class Dispatcher
         }
     }
 
+    /// <summary>Puts a message that is due into the outboxes of its targets.</summary>
     public void Route(ExchangeMessage message)
     {
+        Invariant.Check(message.State() == MessageState.Deliverable);
         // A retry that copies the headers must not prepare, replace or repeat the message again.
         message.Headers.RemoveAll(header => !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron);
         if (_exchange.Instructions.Router.TargetsOf(message) is [_, ..] targets)
@@ -226,12 +233,12 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Without a dead-letter topic the message stays in doubt, so that a late commit still finds it.</summary>
+    /// <summary>Asks the producer for its decision. Without a dead-letter topic the message stays, so a late commit still finds it.</summary>
     private void CheckBack(ExchangeMessage message)
     {
-        if (message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)
+        if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)
         {
-            message.Checks++;
+            message.MoveTo(MessageState.InDoubt);
             _outboxes.Add(message.With(_exchange.NowMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
         }
         else if (_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it was neither committed nor rolled back"))
@@ -240,9 +247,19 @@ internal sealed class Dispatcher
         }
         else
         {
-            message.Checks = MessageSchedule.Abandoned;
+            message.MoveTo(MessageState.Abandoned);
         }
 
         _schedule.Add(message, _exchange.NowMs + Settings.CheckIntervalMs);
     }
+}
+
+/// <summary>Takes the messages that leave a <see cref="Dispatcher"/>.</summary>
+internal interface IOutboxes
+{
+    void Add(ExchangeMessage message, params ReadOnlySpan<string> topics);
+
+    /// <summary>Makes a dead letter; false without a topic for it.</summary>
+    /// <param name="topic">Where a redrive will send it.</param>
+    bool TryDeadLetter(ExchangeMessage message, string topic, string reason);
 }

@@ -11,8 +11,15 @@ using LogCluster.Storage;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>
-/// One loaded partition of an exchange. A turn reads new records, fires the messages that are due, plans shipments, and commits all that at
-/// once. After an <see cref="IOException"/> it must be loaded again. Not thread-safe.
+/// One loaded partition of an exchange. It works in turns, and a turn ends with one commit of its <see cref="LogStore"/>:
+/// <code>
+/// 1. read       new records of the log go to the Dispatcher
+/// 2. fire       due messages leave the schedule, but only up to the time of the last record read: an unread one may cancel them
+/// 3. ship       each Outbox removes the messages that its target has confirmed, and plans its next shipment
+/// 4. commit     the read position, the trees and the planned shipments are stored together
+/// </code>
+/// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
+/// <see cref="IOException"/> the exchange must be loaded again. Not thread-safe.
 /// </summary>
 internal sealed class Exchange
 {
@@ -20,6 +27,7 @@ internal sealed class Exchange
     private const int ListedEntriesMax = 200_000;
 
     private readonly Partition _partition;
+    private readonly ExchangeServices _services;
     private readonly ExchangeContext _context;
     private readonly MessageSchedule _schedule;
     private readonly Outboxes _outboxes;
@@ -32,13 +40,19 @@ internal sealed class Exchange
     /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
     private long _purgedBytes;
 
-    public Exchange(Partition partition, ExchangeContext context)
+    /// <param name="wake">Asks for another turn. Thread-safe.</param>
+    public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
-        (_partition, _context, _schedule, _outboxes) = (partition, context, new(context.Store, context.State), new(context));
-        _dispatcher = new(context, _schedule, _outboxes);
-        _source = context.Source is { } source ? new(context, _dispatcher, source) : null;
+        _partition = partition;
+        _services = services;
+        _context = new(partition.TopicPartition, store, instructions, services.Time) { Rules = services.Rules, Metrics = services.Metrics };
+        _schedule = new(store, State);
+        _outboxes = new(_context, services, wake);
+        _dispatcher = new(_context, _schedule, _outboxes);
+        _source = _context.Source is null ? null : new(_context, _dispatcher, services, _outboxes);
+        _source?.Begin();
         State.Position = Math.Max(State.Position, partition.Log.LogStartOffset);
-        if (Store.IsIncomplete || !context.Rules.RepeatsShipments)
+        if (Store.IsIncomplete || !services.Rules.RepeatsShipments)
             Recount();
     }
 
@@ -49,11 +63,14 @@ internal sealed class Exchange
 
     private ExchangeState State => _context.State;
 
-    /// <summary>False if there was nothing to do.</summary>
-    public bool RunTurn()
+    /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
+    public bool RunTurn(InstructionReader instructions)
     {
-        _context.BeginTurn();
-        var (nowMs, endOffset, position, hasChanged) = (_context.NowMs, _partition.HighWatermark.Current, State.Position, false);
+        _context.Instructions = instructions;
+        var nowMs = _context.NowMs;
+        var endOffset = _partition.HighWatermark.Current;
+        var position = State.Position;
+        var hasChanged = false;
         // Messages that were unroutable come before later ones.
         if (!_dispatcher.Reroute())
         {
@@ -73,7 +90,7 @@ internal sealed class Exchange
         if (!hasChanged && !Store.HasWork)
             return State.Position > position;
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
-        Store.Commit(VersionPrefix.Encode(State), _context.Node.LedCount);
+        Store.Commit(VersionPrefix.Encode(State), _services.LedCount);
         return true;
     }
 
@@ -94,7 +111,12 @@ internal sealed class Exchange
         }
 
         if (!Store.IsMerging)
-            (State.RemovedBytes, _purgedBytes) = (State.RemovedBytes - _purgedBytes, 0);
+        {
+            State.RemovedBytes -= _purgedBytes;
+            _purgedBytes = 0;
+        }
+
+        // The store's tables hold back retention. Copying them is worth it once more than half of the log is garbage.
         if (deletable >= retainedFrom || log.SizeBytes <= 2 * (Store.LiveBytes - State.RemovedBytes))
             return;
         // Copies in an expired segment would keep it on the disk.
@@ -105,6 +127,7 @@ internal sealed class Exchange
         Store.RewriteBelow(retainedFrom);
     }
 
+    /// <summary>Counts the pending messages, lists the first ones, and says why they wait.</summary>
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
     public ExchangeReport Report(int pendingMax, string id)
     {
@@ -131,12 +154,12 @@ internal sealed class Exchange
             Obstacles =
             [
                 .. outboxes
-                    .Where(outbox => outbox.Obstacle is not null)
-                    .Select(outbox => $"target {outbox.Stored.Topic} {outbox.Obstacle}"),
+                    .Where(outbox => outbox.WaitReason is not null)
+                    .Select(outbox => $"target {outbox.Stored.Topic} {outbox.WaitReason}"),
             ],
         };
-        if (_source?.Obstacle is { } obstacle)
-            report.Obstacles.Add(obstacle);
+        if (_source?.WaitReason is { } reason)
+            report.Obstacles.Add(reason);
         if (State.Unroutable > 0)
             report.Obstacles.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
         if (State.Abandoned > 0)
@@ -161,12 +184,11 @@ internal sealed class Exchange
     private static ExchangeReport.Message Describe(Scheduled scheduled) =>
         Describe(
             scheduled.Message,
-            scheduled.Message switch
+            scheduled.Message.State() switch
             {
-                { Checks: > 0 } => "in doubt",
-                { Checks: 0 } => "prepared",
-                { Cron: { } cron } => $"repeats at {cron}",
-                _ => "delayed",
+                MessageState.InDoubt or MessageState.Abandoned => "in doubt",
+                MessageState.Prepared => "prepared",
+                _ => scheduled.Message.Cron is { } cron ? $"repeats at {cron}" : "delayed",
             },
             scheduled.AtMs
         );
@@ -185,7 +207,7 @@ internal sealed class Exchange
         static string? Shorten(ReadOnlyMemory<byte>? bytes) => ExchangeMessages.TextOf(bytes) is { } text ? Excerpt.Of(text) : null;
     }
 
-    /// <summary>True if it has read a producer's record. Its own commits must not cause further ones.</summary>
+    /// <summary>Hands new records to the dispatcher. True only for a producer's record, or each commit would cause another one.</summary>
     private bool ReadSome()
     {
         var hasRead = false;
@@ -245,6 +267,9 @@ internal sealed class Exchange
         _schedule.Recount();
         State.Unroutable = _dispatcher.Unroutable.LongCount();
         foreach (var outbox in _outboxes.Busy)
-            (outbox.Stored.Count, outbox.Stored.InFlight) = (outbox.Messages.LongCount(), null);
+        {
+            outbox.Stored.Count = outbox.Messages.LongCount();
+            outbox.Stored.InFlight = null;
+        }
     }
 }

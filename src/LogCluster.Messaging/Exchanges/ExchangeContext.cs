@@ -13,45 +13,36 @@ using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Exchanges;
 
-/// <summary>The things that the parts of one loaded partition of an exchange share.</summary>
-/// <param name="wake">Asks for another turn. Thread-safe.</param>
-internal sealed class ExchangeContext(Partition partition, LogStore store, ExchangeServices node, Action wake)
+/// <summary>The store, the state and the settings of one loaded partition of an exchange, for all its parts. Not thread-safe.</summary>
+internal sealed class ExchangeContext(TopicPartition id, LogStore store, InstructionReader instructions, TimeProvider time)
 {
     /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
     public static int TurnBytes => Knob.Of(512 << 10, min: 256);
 
-    public TopicPartition Id => partition.TopicPartition;
+    public TopicPartition Id => id;
 
     public LogStore Store => store;
 
     public ExchangeState State { get; } = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
 
-    /// <summary>With the settings of the current turn.</summary>
-    public InstructionReader Instructions { get; private set; } = (InstructionReader)partition.Settings.Rule!;
+    /// <summary>Has the settings of the exchange. Each turn begins with the newest ones.</summary>
+    public InstructionReader Instructions { get; set; } = instructions;
 
-    /// <summary>It never changes.</summary>
-    public ExchangeSource? Source { get; } = ((InstructionReader)partition.Settings.Rule!).Settings.Source;
+    /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
+    public ExchangeSource? Source { get; } = instructions.Settings.Source;
 
-    public ExchangeServices Node => node;
+    public ExchangeRules Rules { get; init; } = ExchangeRules.Right;
 
-    public ExchangeRules Rules => node.Rules;
+    public ExchangeMetrics? Metrics { get; init; }
 
-    public long NowMs => node.Runtime.NowMs;
+    public long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>Each binding may make a copy.</summary>
+    /// <summary>Limits the messages that one turn routes. It shrinks with the number of bindings, because each may make a copy.</summary>
     public int RoutedBytesPerTurn => TurnBytes / Math.Max(1, Instructions.Settings.Bindings.Count / 4);
 
-    public void BeginTurn() => Instructions = (InstructionReader)partition.Settings.Rule!;
+    public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
 
-    public void Count(ExchangeOutcome outcome) => node.Metrics?.Count(Id.Topic, outcome, 1);
-
-    public void OnDelivered(int count, long firstDueMs) => node.Metrics?.Delivered(Id.Topic, count, Math.Max(0, NowMs - firstDueMs));
-
-    public Task<T> WakeAfter<T>(Task<T> task)
-    {
-        task.GetAwaiter().OnCompleted(wake);
-        return task;
-    }
+    public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, NowMs - firstDueMs));
 }
 
 /// <summary>The parts of a node that its exchanges use. Thread-safe.</summary>
@@ -66,7 +57,7 @@ public sealed record ExchangeServices(
 {
     public BlobCache Cache { get; } = new();
 
-    /// <summary>Null on a node that measures nothing.</summary>
+    /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
     public ExchangeMetrics? Metrics { get; set; }
 
     /// <summary>The number of partitions of exchanges that this node leads.</summary>

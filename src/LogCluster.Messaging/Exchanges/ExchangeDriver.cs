@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
@@ -10,14 +11,14 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. Thread-safe.</summary>
-public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices node) : IOffsetWaiter
+public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services) : IOffsetWaiter
 {
     /// <summary>An idle exchange looks this often for a step of the clock, and for changed settings and targets.</summary>
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     private readonly AsyncLock _turn = new();
-    private readonly OffsetMonitor _wakes = new(node.Time);
-    private readonly ILogger _logger = node.Runtime.Logging.Of(LogArea.Groups);
+    private readonly OffsetMonitor _wakes = new(services.Time);
+    private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
     private Exchange? _exchange;
     private volatile ExchangeReport _lastReport = new();
     private long _wakeCount;
@@ -26,12 +27,14 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     public LeaderEpoch Epoch => epoch;
 
-    /// <summary>At most a moment old, and without messages.</summary>
+    /// <summary>The counts of the exchange for metrics. They are at most a tick old, and list no messages.</summary>
     public ExchangeReport LastReport => _lastReport;
+
+    private InstructionReader Instructions => InstructionReader.Of(partition.Settings) ?? throw new IOException("it is no exchange");
 
     private bool IsLeading => !_wakes.IsClosed && partition.Producing.CanAppendAs(epoch);
 
-    /// <summary>Completes after <see cref="Close"/>, and never fails.</summary>
+    /// <summary>Leads the exchange until <see cref="Close"/>. It never fails.</summary>
     public async Task RunAsync()
     {
         await Task.Yield();
@@ -57,7 +60,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     public void Signal(WaitOutcome outcome) => Wake();
 
-    /// <summary>Null while the exchange is being loaded.</summary>
+    /// <summary>A fresh report with the first pending messages; null while the exchange is being loaded.</summary>
     public Task<ExchangeReport?> ReportAsync(int pendingMax, string id) =>
         InTurnAsync(() =>
         {
@@ -78,22 +81,25 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         if (!IsLeading)
             return;
         var exchange = await InTurnAsync(Load);
-        var (reportedAt, cleanedAt) = (node.Time.GetTimestamp(), node.Time.GetTimestamp());
-        var cleanInterval = node.Config.Milliseconds("log.retention.check.interval.ms");
+        var reportedAt = services.Time.GetTimestamp();
+        var cleanedAt = services.Time.GetTimestamp();
+        var cleanInterval = services.Config.Milliseconds("log.retention.check.interval.ms");
         while (IsLeading)
         {
-            var (wakes, highWatermark, idle) = (_wakes.Current, partition.HighWatermark.Current, Tick);
+            var wakes = _wakes.Current;
+            var highWatermark = partition.HighWatermark.Current;
+            var idle = Tick;
             using (await _turn.AcquireAsync())
             {
-                if (highWatermark > exchange.Store.Address || !node.Rules.WaitsForCommit)
+                if (highWatermark > exchange.Store.Address || !services.Rules.WaitsForCommit)
                 {
                     exchange.Send();
                     if (partition.Producing.HasEnoughInSync && IsTime(ref cleanedAt, cleanInterval))
                         exchange.DeleteOldRecords();
                     if (partition.Producing.HasEnoughInSync)
-                        idle = exchange.RunTurn()
+                        idle = exchange.RunTurn(Instructions)
                             ? TimeSpan.Zero
-                            : TimeSpan.FromMilliseconds(Math.Clamp(exchange.NextDueMs - node.Runtime.NowMs, 1, Tick.TotalMilliseconds));
+                            : TimeSpan.FromMilliseconds(Math.Clamp(exchange.NextDueMs - services.Runtime.NowMs, 1, Tick.TotalMilliseconds));
                 }
 
                 if (IsTime(ref reportedAt, Tick))
@@ -107,16 +113,16 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private Exchange Load()
     {
-        var store = new LogStore(new BlobLog(partition, epoch, node.Cache, node.Time), node.Rules);
+        var store = new LogStore(new BlobLog(partition, epoch, services.Cache, services.Time), services.Rules);
         if (store.IsIncomplete)
-            node.Runtime.Failures.Report(
+            services.Runtime.Failures.Report(
                 FailureDomain.Partition,
                 $"{partition.TopicPartition}",
                 new InvalidDataException(
                     "Pending messages are lost: the start of the log was deleted while it was no exchange, as on a node of Kafka."
                 )
             );
-        return _exchange = new(partition, new(partition, store, node, Wake));
+        return _exchange = new(partition, store, Instructions, services, Wake);
     }
 
     private void OnFailure(Exception failure)
@@ -135,13 +141,13 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
             }
         );
         if (failure is not IOException)
-            node.Runtime.Failures.Report(FailureDomain.Partition, $"{partition.TopicPartition}", failure);
+            services.Runtime.Failures.Report(FailureDomain.Partition, $"{partition.TopicPartition}", failure);
     }
 
     private void Publish(ExchangeReport report)
     {
-        foreach (var obstacle in report.Obstacles.Except(_lastReport.Obstacles, StringComparer.Ordinal))
-            LogExchangeStuck(_logger, partition.TopicPartition, obstacle);
+        foreach (var reason in report.Obstacles.Except(_lastReport.Obstacles, StringComparer.Ordinal))
+            LogExchangeStuck(_logger, partition.TopicPartition, reason);
         _lastReport = report;
     }
 
@@ -159,9 +165,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private bool IsTime(ref long lastAt, TimeSpan interval)
     {
-        if (node.Time.GetElapsedTime(lastAt) < interval)
+        if (services.Time.GetElapsedTime(lastAt) < interval)
             return false;
-        lastAt = node.Time.GetTimestamp();
+        lastAt = services.Time.GetTimestamp();
         return true;
     }
 

@@ -61,6 +61,7 @@ public sealed class ExchangeMetrics
         ];
 }
 
+/// <summary>How an exchange was done with a record, as its metric counts it.</summary>
 public enum ExchangeOutcome
 {
     Delivered,

@@ -13,6 +13,7 @@ public class ExchangeRules : StoreRules
     /// <summary>Unread records may cancel a message, so the time of an exchange stands at the last record that it has read.</summary>
     public virtual long HorizonMs(long nowMs, long readUpToMs) => Math.Min(nowMs, readUpToMs);
 
+    /// <summary>The records of an aborted transaction never arrive.</summary>
     public virtual bool SkipsAborted => true;
 
     public virtual bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs;
@@ -25,5 +26,6 @@ public class ExchangeRules : StoreRules
 
     public virtual bool IsShipped(ErrorCode result) => result == ErrorCode.None;
 
+    /// <summary>Retention must spare the tables and roots that the store still needs.</summary>
     public virtual long DeletableBelow(long retainedFrom, long neededFrom) => Math.Min(retainedFrom, neededFrom);
 }

@@ -7,7 +7,7 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>Has an <see cref="ExchangeDriver"/> for each partition of an exchange that this node leads. Thread-safe.</summary>
-public sealed class ExchangeTable(NodeId self, PartitionTable partitions, ExchangeServices node)
+public sealed class ExchangeTable(NodeId self, PartitionTable partitions, ExchangeServices services)
 {
     private readonly Lock _lock = new();
     private readonly List<Task> _runs = [];
@@ -42,7 +42,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
             )
                 Follow(id, image.FindTopic(id.TopicId)?.Partitions.GetValueOrDefault(id.Partition));
             _runs.RemoveAll(run => run.IsCompleted);
-            node.LedCount = _drivers.Count;
+            services.LedCount = _drivers.Count;
         }
     }
 
@@ -60,16 +60,15 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
             await run;
     }
 
+    /// <summary>Starts, replaces or stops the driver of a partition, as its leadership demands.</summary>
     private void Follow(TopicIdPartition id, PartitionImage? placed)
     {
-        var (running, led) = (
-            _drivers.GetValueOrDefault(id),
-            !_isStopped && placed?.Leader == self ? partitions.Find(id.TopicId, id.Partition) : null
-        );
+        var running = _drivers.GetValueOrDefault(id);
+        var led = !_isStopped && placed?.Leader == self ? partitions.Find(id.TopicId, id.Partition) : null;
         if (running is not null && running.Partition == led && running.Epoch == placed!.LeaderEpoch)
             return;
         running?.Close();
-        _drivers = led is null ? _drivers.Remove(id) : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, node));
+        _drivers = led is null ? _drivers.Remove(id) : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, services));
         if (led is not null)
             _runs.Add(_drivers[id].RunAsync());
     }

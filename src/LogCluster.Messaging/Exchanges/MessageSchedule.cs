@@ -6,29 +6,24 @@ using LogCluster.Storage.Compaction;
 
 namespace LogCluster.Messaging.Exchanges;
 
-/// <summary>The delayed and prepared messages of one partition of an exchange, by their time and by their id. Not thread-safe.</summary>
-internal sealed class MessageSchedule
+/// <summary>
+/// The delayed and prepared messages of one partition of an exchange, in two trees. It also keeps their counts in the state of the
+/// exchange. Due messages leave by a trim, and cancelled ones by a tombstone. Not thread-safe.
+/// <code>
+/// tree   key                        value     finds
+/// time   (time, offset)             message   the messages that are due, in order
+/// id     (hash of the id, offset)   time      the messages that a cancel, replace, commit or rollback names
+/// </code>
+/// </summary>
+internal sealed class MessageSchedule(LogStore store, ExchangeState state)
 {
-    /// <summary>Marks a prepared message that has used all its check-backs.</summary>
-    public const int Abandoned = int.MaxValue;
+    private readonly SortedTree _byTime = store.Tree("time");
+    private readonly SortedTree _byId = store.Tree("id", isHashed: true);
 
-    private readonly ExchangeState _state;
-
-    /// <summary>(time, offset) to the message.</summary>
-    private readonly SortedTree _byTime;
-
-    /// <summary>(hash of the id, offset) to the time.</summary>
-    private readonly SortedTree _byId;
-
-    public MessageSchedule(LogStore store, ExchangeState state)
-    {
-        (_state, _byTime, _byId) = (state, store["time"], store["id"]);
-        _byId.IsHashed = true;
-    }
-
+    /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>
     public long NextMs => _byTime.All().Select(entry => entry.Key.High).FirstOrDefault(long.MaxValue);
 
-    /// <summary>By time, with null for each cancelled message.</summary>
+    /// <summary>All messages by time, with null for each cancelled one.</summary>
     public IEnumerable<Scheduled?> All =>
         _byTime
             .All()
@@ -57,7 +52,7 @@ internal sealed class MessageSchedule
     public void Remove(Scheduled scheduled)
     {
         _byTime.Delete(new(scheduled.AtMs, scheduled.Message.Offset));
-        _state.RemovedBytes += scheduled.SizeBytes;
+        state.RemovedBytes += scheduled.SizeBytes;
         Forget(scheduled.Message);
     }
 
@@ -72,9 +67,10 @@ internal sealed class MessageSchedule
         return messages;
     }
 
+    /// <summary>Counts the messages again, after the store has lost some.</summary>
     public void Recount()
     {
-        (_state.Delayed, _state.Prepared, _state.InDoubt, _state.Abandoned) = (0, 0, 0, 0);
+        state.Delayed = state.Prepared = state.InDoubt = state.Abandoned = 0;
         foreach (var scheduled in All.OfType<Scheduled>())
             Count(scheduled.Message, 1);
     }
@@ -88,19 +84,22 @@ internal sealed class MessageSchedule
 
     private void Count(ExchangeMessage message, int change)
     {
-        _state.Delayed += message.Checks < 0 ? change : 0;
-        _state.Prepared += message.Checks >= 0 ? change : 0;
-        _state.InDoubt += message.Checks > 0 ? change : 0;
-        _state.Abandoned += message.Checks == Abandoned ? change : 0;
+        // Each of the last three counts includes the next one.
+        var counted = message.State();
+        state.Delayed += counted == MessageState.Deliverable ? change : 0;
+        state.Prepared += counted >= MessageState.Prepared ? change : 0;
+        state.InDoubt += counted >= MessageState.InDoubt ? change : 0;
+        state.Abandoned += counted == MessageState.Abandoned ? change : 0;
     }
 }
 
+/// <summary>A message in the schedule, with the time of its delivery or of its next check-back.</summary>
 internal sealed record Scheduled(long AtMs, ExchangeMessage Message, int SizeBytes);
 
 /// <summary>The keys and values of the trees that hold message ids.</summary>
 internal static class MessageIds
 {
-    /// <summary>The seeds are part of the format.</summary>
+    /// <summary>Hashes an id to a key. The seeds of the hash are part of the stored format.</summary>
     public static StoreKey KeyOf(ReadOnlySpan<byte> id)
     {
         var hash = new KeyHash(0, 0).Compute(id);

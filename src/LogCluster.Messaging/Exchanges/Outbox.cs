@@ -14,13 +14,13 @@ namespace LogCluster.Messaging.Exchanges;
 /// with a ticket for each partition, the exchange commits that, and <see cref="Send"/> sends it until every partition has confirmed. Not
 /// thread-safe.
 /// </summary>
-internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored)
+internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(1);
 
     /// <summary>(serial, 0) to the message.</summary>
-    private readonly SortedTree _queue = exchange.Store[$">{stored.Topic}"];
+    private readonly SortedTree _queue = exchange.Store.Tree($">{stored.Topic}");
     private readonly Dictionary<TopicIdPartition, int> _sequences = [];
 
     /// <summary>
@@ -36,7 +36,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     public ExchangeState.Outbox Stored => stored;
 
     /// <summary>Why the first message waits; null while all goes well.</summary>
-    public string? Obstacle { get; private set; }
+    public string? WaitReason { get; private set; }
 
     public IEnumerable<ExchangeMessage> Messages => _queue.All().Select(entry => ExchangeMessages.Decode(entry.Value));
 
@@ -68,40 +68,38 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (_sending is not null || stored.InFlight is not { } shipment)
             return;
         _parcels ??= [.. _queue.All().Take(shipment.Count).Select(ParcelOf)];
-        _sending = exchange.WakeAfter(
-            SendAsync(shipment, _parcels.ToLookup(parcel => parcel.PartitionIn(shipment), parcel => parcel.Record))
-        );
+        _sending = all.WakeAfter(SendAsync(shipment, _parcels.ToLookup(parcel => parcel.PartitionIn(shipment), parcel => parcel.Record)));
     }
 
-    private async Task<List<ErrorCode>> SendAsync(ExchangeState.Shipment shipment, ILookup<int, OutgoingRecord> batches)
+    private async Task<List<ErrorCode>> SendAsync(ExchangeState.StoredShipment shipment, ILookup<int, OutgoingRecord> batches)
     {
         var results = await shipment
-            .Tickets.Select(ticket =>
-                exchange.Node.Producer.SendAsync(
+            .Batches.Select(ticket =>
+                services.Producer.SendAsync(
                     new(new(shipment.TopicId, ticket.Partition), ticket.ProducerId, ticket.Sequence),
                     batches[ticket.Partition]
                 )
             )
             .InOrderAsync();
         if (results.Find(error => error != ErrorCode.None) is var error and not ErrorCode.None)
-            await Task.Delay(error.IsRetriable() ? RetryPause : StuckPause, exchange.Node.Time);
+            await Task.Delay(error.IsRetriable() ? RetryPause : StuckPause, services.Time);
         return results;
     }
 
     private bool Plan()
     {
-        var image = exchange.Node.Image;
+        var image = services.Image;
         if (_known.ImageOffset != image.NextOffset)
-            _known = (image.NextOffset, DeliveryTarget.Find(stored.Topic, image, exchange.Node.Config));
+            _known = (image.NextOffset, DeliveryTarget.Find(stored.Topic, image, services.Config));
         var (target, parcels) = (_known.Target, new List<Parcel>());
         var room = Math.Min(ShipmentBytesMax, target?.BatchBytesMax ?? int.MaxValue);
         foreach (var parcel in _queue.All().Select(ParcelOf))
         {
             var refusal = target is null ? "does not exist" : target.RefusalOf(parcel.Record);
             room -= parcel.Record.SizeBytesMax;
-            if (parcels.Count > 0 && (room < 0 || refusal != Obstacle))
+            if (parcels.Count > 0 && (room < 0 || refusal != WaitReason))
                 break;
-            Obstacle = refusal;
+            WaitReason = refusal;
             if (
                 refusal is not null
                 && (!all.CanDeadLetter(stored.Topic) || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes)
@@ -110,7 +108,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             parcels.Add(parcel);
         }
 
-        if (Obstacle is not null)
+        if (WaitReason is not null)
         {
             DeadLetter(parcels);
             Remove(parcels);
@@ -120,7 +118,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (ProducerId() is not { } producerId)
             return false;
         var (id, count) = (target!.Topic.Id, target.Topic.Partitions.Count);
-        var shipment = new ExchangeState.Shipment
+        var shipment = new ExchangeState.StoredShipment
         {
             TopicId = id,
             ImageOffset = image.NextOffset,
@@ -129,14 +127,14 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             Count = parcels.Count,
         };
         foreach (var (partition, records) in parcels.CountBy(parcel => parcel.PartitionIn(shipment)))
-            shipment.Tickets.Add(TicketOf(producerId, new(id, partition), records));
+            shipment.Batches.Add(TicketOf(producerId, new(id, partition), records));
         (stored.InFlight, _parcels) = (shipment, parcels);
         return true;
     }
 
-    private bool ApplyResults(ExchangeState.Shipment shipment, List<ErrorCode> results)
+    private bool ApplyResults(ExchangeState.StoredShipment shipment, List<ErrorCode> results)
     {
-        var (image, before) = (exchange.Node.Image, shipment.Tickets);
+        var (image, before) = (services.Image, shipment.Batches);
         if (
             image.NextOffset >= shipment.ImageOffset
             && image.FindTopic(shipment.TopicId) is null
@@ -147,25 +145,25 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return true;
         }
 
-        shipment.Tickets =
+        shipment.Batches =
         [
             .. before
                 .Zip(results, (ticket, error) => exchange.Rules.IsShipped(error) ? null : Recover(shipment, ticket, error))
-                .OfType<ExchangeState.Ticket>(),
+                .OfType<ExchangeState.Batch>(),
         ];
-        if (shipment.Tickets.Count == 0)
+        if (shipment.Batches.Count == 0)
         {
             exchange.OnDelivered(_parcels!.Count, _parcels[0].Message.DueMs);
             Remove(_parcels);
         }
 
-        return !shipment.Tickets.SequenceEqual(before);
+        return !shipment.Batches.SequenceEqual(before);
     }
 
     /// <summary>The ticket for the next attempt; null if the records have become dead letters.</summary>
-    private ExchangeState.Ticket? Recover(ExchangeState.Shipment shipment, ExchangeState.Ticket ticket, ErrorCode error)
+    private ExchangeState.Batch? Recover(ExchangeState.StoredShipment shipment, ExchangeState.Batch ticket, ErrorCode error)
     {
-        Obstacle = $"answers {error} for partition {ticket.Partition}";
+        WaitReason = $"answers {error} for partition {ticket.Partition}";
         var parcels = _parcels!.Where(parcel => parcel.PartitionIn(shipment) == ticket.Partition);
         switch (error)
         {
@@ -189,13 +187,13 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (_producerId is null or { IsCompleted: true, Result: null })
         {
             _sequences.Clear();
-            _producerId = exchange.WakeAfter(exchange.Node.Producer.TryBeginAsync());
+            _producerId = all.WakeAfter(services.Producer.TryBeginAsync());
         }
 
         return _producerId.IsCompleted ? _producerId.Result : null;
     }
 
-    private ExchangeState.Ticket TicketOf(long producerId, TopicIdPartition target, int recordCount)
+    private ExchangeState.Batch TicketOf(long producerId, TopicIdPartition target, int recordCount)
     {
         var sequence = _sequences.GetValueOrDefault(target);
         _sequences[target] = ProducerSequence.Add(sequence, recordCount);
@@ -210,13 +208,13 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private void DeadLetter(IEnumerable<Parcel> parcels)
     {
         foreach (var parcel in parcels)
-            _ = all.TryDeadLetter(parcel.Message, stored.Topic, $"its target {Obstacle}");
+            _ = all.TryDeadLetter(parcel.Message, stored.Topic, $"its target {WaitReason}");
     }
 
     private void Remove(List<Parcel> first)
     {
         _queue.TrimThrough(first[^1].Key);
-        (stored.Count, stored.InFlight, _parcels, Obstacle) = (stored.Count - first.Count, null, null, null);
+        (stored.Count, stored.InFlight, _parcels, WaitReason) = (stored.Count - first.Count, null, null, null);
     }
 
     private Parcel ParcelOf(StoreEntry entry)
@@ -230,7 +228,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private sealed record Parcel(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record)
     {
-        public int PartitionIn(ExchangeState.Shipment shipment) =>
+        public int PartitionIn(ExchangeState.StoredShipment shipment) =>
             Message.Key is { } key ? Partitioner.ForKey(key.Span, shipment.PartitionCount)
             : Message.IsCopy ? (int)(Message.Offset % shipment.PartitionCount)
             : shipment.KeylessPartition;

@@ -7,19 +7,30 @@ namespace LogCluster.Messaging.Exchanges;
 /// <summary>
 /// The messages of one partition of an exchange that are due, in one <see cref="Outbox"/> for each target. Not thread-safe.
 /// </summary>
-internal sealed class Outboxes
+internal sealed class Outboxes : IOutboxes
 {
     private readonly ExchangeContext _exchange;
     private readonly SortedDictionary<string, Outbox> _byTopic = new(StringComparer.Ordinal);
 
-    public Outboxes(ExchangeContext exchange)
+    private readonly ExchangeServices _services;
+    private readonly Action _wake;
+
+    public Task<T> WakeAfter<T>(Task<T> task)
     {
-        _exchange = exchange;
-        foreach (var stored in exchange.State.Outboxes)
-            _byTopic[stored.Topic] = new(exchange, this, stored);
+        task.GetAwaiter().OnCompleted(_wake);
+        return task;
     }
 
-    /// <summary>Those with messages.</summary>
+    public Outboxes(ExchangeContext exchange, ExchangeServices services, Action wake)
+    {
+        _exchange = exchange;
+        _services = services;
+        _wake = wake;
+        foreach (var stored in exchange.State.Outboxes)
+            _byTopic[stored.Topic] = new(exchange, this, stored, services);
+    }
+
+    /// <summary>The outboxes that hold messages.</summary>
     public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => outbox.Stored.Count > 0)];
 
     public void Add(ExchangeMessage message, params ReadOnlySpan<string> topics)
@@ -28,7 +39,7 @@ internal sealed class Outboxes
         foreach (var topic in topics)
         {
             if (!_byTopic.TryGetValue(topic, out var outbox))
-                _byTopic[topic] = outbox = new(_exchange, this, new() { Topic = topic });
+                _byTopic[topic] = outbox = new(_exchange, this, new() { Topic = topic }, _services);
             outbox.Add(encoded);
         }
     }
@@ -36,8 +47,6 @@ internal sealed class Outboxes
     /// <summary>Whether messages that this topic refuses have a dead-letter topic to go to.</summary>
     public bool CanDeadLetter(string topic) => _exchange.Instructions.Settings.DeadLetterTopic is { } dead && dead != topic;
 
-    /// <summary>Makes a dead letter; false without a topic for it.</summary>
-    /// <param name="topic">Where a redrive will send it.</param>
     public bool TryDeadLetter(ExchangeMessage message, string topic, string reason)
     {
         if (!CanDeadLetter(topic))

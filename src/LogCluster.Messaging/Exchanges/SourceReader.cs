@@ -11,31 +11,26 @@ namespace LogCluster.Messaging.Exchanges;
 /// Feeds one partition of an exchange from the same partition of its <c>exchange.source</c>. The position is committed together with the
 /// messages, so each record is read once. Its headers are no instructions. Not thread-safe.
 /// </summary>
-internal sealed class SourceReader
+internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatcher, ExchangeServices services, Outboxes outboxes)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(200);
 
-    private readonly ExchangeContext _exchange;
-    private readonly Dispatcher _dispatcher;
-    private readonly TopicPartition _source;
-    private readonly long _endOffset;
+    private readonly TopicPartition _source = new(exchange.Source!.Topic, exchange.Id.Partition);
+    private readonly (long From, long To) _range = exchange.Source.Ranges.ElementAtOrDefault(exchange.Id.Partition);
     private Task<FetchedBatches>? _fetch;
 
-    public SourceReader(ExchangeContext exchange, Dispatcher dispatcher, ExchangeSource source)
-    {
-        var (from, to) = source.Ranges.ElementAtOrDefault(exchange.Id.Partition);
-        (_exchange, _dispatcher, _source, _endOffset) = (exchange, dispatcher, new(source.Topic, exchange.Id.Partition), to);
-        State.SourcePosition = Math.Max(State.SourcePosition, from);
-    }
+    /// <summary>Moves a new exchange to the start of its range.</summary>
+    public void Begin() => State.SourcePosition = Math.Max(State.SourcePosition, _range.From);
 
-    public long LeftCount => _endOffset - State.SourcePosition;
+    /// <summary>The number of offsets that are still to be read.</summary>
+    public long LeftCount => _range.To - State.SourcePosition;
 
-    /// <summary>Null while all goes well.</summary>
-    public string? Obstacle { get; private set; }
+    /// <summary>Why the source cannot be read; null while all goes well.</summary>
+    public string? WaitReason { get; private set; }
 
-    private ExchangeState State => _exchange.State;
+    private ExchangeState State => exchange.State;
 
-    /// <summary>True if there is something to commit.</summary>
+    /// <summary>Routes the records that have been fetched, and fetches more. True if there is something to commit.</summary>
     public bool Advance()
     {
         var position = State.SourcePosition;
@@ -46,21 +41,21 @@ internal sealed class SourceReader
         }
 
         if (State.SourceId.IsZero)
-            State.SourceId = _exchange.Node.Image.FindTopic(_source.Topic)?.Id ?? default;
+            State.SourceId = services.Image.FindTopic(_source.Topic)?.Id ?? default;
         if (LeftCount > 0)
-            _fetch ??= _exchange.WakeAfter(FetchAsync(State.SourceId, State.SourcePosition));
+            _fetch ??= outboxes.WakeAfter(FetchAsync(State.SourceId, State.SourcePosition));
         return State.SourcePosition > position;
     }
 
     private async Task<FetchedBatches> FetchAsync(Uuid topicId, long offset)
     {
-        var fetched = await _exchange.Node.Consumer.FetchAsync(_source, topicId, offset, ExchangeContext.TurnBytes);
+        var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, ExchangeContext.TurnBytes);
         if (fetched.Bytes is null or [])
-            await Task.Delay(RetryPause, _exchange.Node.Time);
+            await Task.Delay(RetryPause, services.Time);
         return fetched;
     }
 
-    /// <summary>False if the turn is full.</summary>
+    /// <summary>Routes the fetched records from the current position on. False if the turn is full first.</summary>
     private bool TryRouteAll(FetchedBatches fetched)
     {
         var deleted = Math.Clamp(
@@ -68,8 +63,9 @@ internal sealed class SourceReader
             0,
             fetched.Error == ErrorCode.OffsetOutOfRange ? LeftCount : 0
         );
-        (State.SourceLost, State.SourcePosition) = (State.SourceLost + deleted, State.SourcePosition + deleted);
-        Obstacle = fetched.Error == ErrorCode.None || deleted > 0 ? null : $"source {_source} answers {fetched.Error}";
+        State.SourceLost += deleted;
+        State.SourcePosition += deleted;
+        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : $"source {_source} answers {fetched.Error}";
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
         {
@@ -79,7 +75,7 @@ internal sealed class SourceReader
             var isDone = isHidden || TryRouteAll(batch);
             if (!isDone)
                 return false;
-            State.SourcePosition = Math.Clamp(batch.Header.NextOffset, State.SourcePosition, _endOffset);
+            State.SourcePosition = Math.Clamp(batch.Header.NextOffset, State.SourcePosition, _range.To);
         }
 
         return true;
@@ -88,15 +84,17 @@ internal sealed class SourceReader
     private bool TryRouteAll(in RecordBatchView batch)
     {
         using var records = new RecordReader(batch);
-        while (records.MoveNext() && records.Current.Offset < _endOffset)
+        while (records.MoveNext() && records.Current.Offset < _range.To)
         {
             if (records.Current.Offset < State.SourcePosition)
                 continue;
-            if (_exchange.Store.UncommittedBytes >= ExchangeContext.TurnBytes)
+            if (exchange.Store.UncommittedBytes >= ExchangeContext.TurnBytes)
                 return false;
             var message = ExchangeMessages.CopyOf(records.Current);
-            (message.IsCopy, message.TimestampMs, message.DueMs) = (true, records.Current.TimestampMs, _exchange.NowMs);
-            _dispatcher.Route(message);
+            message.IsCopy = true;
+            message.TimestampMs = records.Current.TimestampMs;
+            message.DueMs = exchange.NowMs;
+            dispatcher.Route(message);
             State.SourcePosition = message.Offset + 1;
             State.SourceCopied++;
         }

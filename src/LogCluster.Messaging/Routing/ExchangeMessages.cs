@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
 
@@ -7,6 +8,33 @@ namespace LogCluster.Messaging.Routing;
 /// <summary>Copies, reads and extends the messages of an exchange.</summary>
 internal static class ExchangeMessages
 {
+    private const int NotPreparedChecks = -1;
+    private const int AbandonedChecks = int.MaxValue;
+
+    /// <summary>The stored field <see cref="ExchangeMessage.Checks"/> holds the state together with the number of check-backs.</summary>
+    public static MessageState State(this ExchangeMessage message) =>
+        message.Checks switch
+        {
+            <= NotPreparedChecks => MessageState.Deliverable,
+            0 => MessageState.Prepared,
+            AbandonedChecks => MessageState.Abandoned,
+            _ => MessageState.InDoubt,
+        };
+
+    /// <summary>Each move to <see cref="MessageState.InDoubt"/> counts one more check-back.</summary>
+    public static void MoveTo(this ExchangeMessage message, MessageState next)
+    {
+        Invariant.Check((message.State() == MessageState.Deliverable) == (next == MessageState.Prepared));
+        message.Checks = next switch
+        {
+            MessageState.Deliverable => NotPreparedChecks,
+            MessageState.Prepared => 0,
+            MessageState.InDoubt => message.Checks + 1,
+            _ => AbandonedChecks,
+        };
+        Invariant.Check(message.State() == next);
+    }
+
     public static ExchangeMessage CopyOf(in RecordView record, bool withValue = true)
     {
         var message = new ExchangeMessage
@@ -61,4 +89,18 @@ internal static class ExchangeMessages
                 }),
             ],
         };
+}
+
+/// <summary>Whether a message may be delivered, or is a half message that waits for the decision of its producer.</summary>
+internal enum MessageState
+{
+    /// <summary>It needs no decision, or is committed. It leaves when it is due.</summary>
+    Deliverable,
+    Prepared,
+
+    /// <summary>It is prepared, and has had a check-back.</summary>
+    InDoubt,
+
+    /// <summary>It has had all its check-backs, and there is no dead-letter topic. A late commit still delivers it.</summary>
+    Abandoned,
 }

@@ -19,7 +19,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     /// <summary>The end of the year 9999.</summary>
     private const long TimeMsMax = 253_402_300_799_999;
 
-    /// <summary>For routing keys, as in AMQP, and for names of headers and cron expressions.</summary>
+    /// <summary>Limits routing keys, as in AMQP, and also names of headers and cron expressions.</summary>
     private const int TextLengthMax = 255;
 
     private const int HeadersMax = 10_000;
@@ -27,7 +27,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     /// <summary>A delivery counts so much for the two lengths of a header.</summary>
     private const int OutgoingHeaderBytes = 10;
 
-    /// <summary>Those of RocketMQ.</summary>
+    /// <summary>The delays that <c>x-delay-level</c> selects, as in RocketMQ.</summary>
     private static readonly int[] LevelSeconds =
     [
         1,
@@ -76,6 +76,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             ? new(topic.Name, settings, topic.Partitions.Count, configs.Int("max.message.bytes"))
             : null;
 
+    /// <summary>The reader in the settings of a topic; null unless the topic is an exchange.</summary>
+    public static InstructionReader? Of(PartitionSettings settings) => settings.Rule as InstructionReader;
+
     public RecordError? Check(in RecordBatchView batch)
     {
         using var records = new RecordReader(batch);
@@ -91,7 +94,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return null;
     }
 
-    /// <summary>Null if the exchange takes the message; otherwise the end of a sentence.</summary>
+    /// <summary>Why the exchange refuses a message, as the end of a sentence; null if it takes it.</summary>
     public string? FaultOf(ExchangeMessage message, int sizeBytes)
     {
         if (sizeBytes + ReservedBytes(message) > recordBytesMax)
@@ -124,7 +127,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         if (message.Headers.Count > HeadersMax || message.Headers.Exists(header => header.Name.Length > TextLengthMax))
             throw new FormatException($"it has more than {HeadersMax} headers, or one with a name above {TextLengthMax} characters");
         var id = message.Find(settings.IdHeader);
-        (message.Id, message.Cron, message.DueMs) = (id?.Length > 0 ? id : null, null, After(appendedMs, settings.DelayMs));
+        message.Id = id?.Length > 0 ? id : null;
+        message.Cron = null;
+        message.DueMs = After(appendedMs, settings.DelayMs);
         var action = ActionOf(message);
         // The delay of such a record was meant for its first exchange, or its first way through this one.
         if (message.Headers is [.., var last] && (last.Name == QueueHeaders.RedriveOf || HopOf(last)?.Target == exchange))
@@ -139,18 +144,19 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return action == ExchangeAction.Send && message.Cron is not null ? ExchangeAction.Replace : action;
     }
 
-    /// <summary>Equal for duplicates: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
+    /// <summary>The bytes by which a duplicate is recognised: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
     public byte[] IdentityOf(ExchangeMessage message)
     {
         // The last hops only show the way from the producer to this exchange. An earlier one shows that a consumer has had the message.
-        var (own, reached) = (message.Headers.Count, exchange);
+        var own = message.Headers.Count;
+        var reached = exchange;
         for (; own > 0 && HopOf(message.Headers[own - 1]) is { } hop && hop.Target == reached; own--)
             reached = hop.Exchange.Topic;
         var marks = message.Headers.Take(own).Where(header => header.Name == QueueHeaders.Origin || AttemptHeaders.Contains(header.Name));
         return [.. message.Id!.Value.Span, .. marks.SelectMany(mark => (byte[])[0, .. (mark.Value ?? default).Span])];
     }
 
-    /// <summary>In UTC; null if the expression is invalid or has no further time. With six fields, the first counts seconds.</summary>
+    /// <summary>The next time of a cron expression, in UTC; null if it is invalid or has none. A sixth field counts seconds.</summary>
     public static long? NextOccurrenceMs(string cron, long afterMs)
     {
         var format = cron.Split(' ', StringSplitOptions.RemoveEmptyEntries).Length == 6 ? CronFormat.IncludeSeconds : CronFormat.Standard;
@@ -207,7 +213,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             ? time.ToUnixTimeMilliseconds() + Math.Sign(time.Ticks % TimeSpan.TicksPerMillisecond)
             : null;
 
-    /// <summary>One more, because the time of the append is rounded down.</summary>
+    /// <summary>The end of a delay. It is a millisecond later, because the time of the append is rounded down.</summary>
     private static long After(long appendedMs, long delayMs) => appendedMs + (delayMs == 0 ? 0 : Math.Min(delayMs, TimeMsMax) + 1);
 
     private static ExchangeHop? HopOf(ExchangeMessage.Header header) =>

@@ -31,7 +31,7 @@ public sealed class Router(ExchangeSettings settings)
     public static string KeyOf(ExchangeMessage message) =>
         Encoding.UTF8.GetString((message.Find(QueueHeaders.RoutingKey) ?? message.Key ?? default).Span);
 
-    /// <summary>Each target once, however many of its bindings match.</summary>
+    /// <summary>The topics that get a message: each one once, however many of its bindings match.</summary>
     public string[] TargetsOf(ExchangeMessage message)
     {
         var words = settings.Type == ExchangeType.Topic ? Split(KeyOf(message), '.') : [];
@@ -61,19 +61,31 @@ public sealed class Router(ExchangeSettings settings)
     /// <summary>A star takes one word and a hash any number. After a mismatch only the last hash needs to take one more.</summary>
     private static bool Matches(string[] pattern, string[] words)
     {
-        var (p, w, afterHash, taken) = (0, 0, -1, 0);
-        while (w < words.Length)
+        var at = 0;
+        var lastHash = -1;
+        var wordAfterHash = 0;
+        for (var word = 0; word < words.Length; at++)
         {
-            if (p < pattern.Length && pattern[p] == "#")
-                (p, afterHash, taken) = (p + 1, p + 1, w);
-            else if (p < pattern.Length && (pattern[p] == "*" || pattern[p] == words[w]))
-                (p, w) = (p + 1, w + 1);
-            else if (afterHash >= 0)
-                (p, w, taken) = (afterHash, taken + 1, taken + 1);
+            if (at < pattern.Length && pattern[at] == "#")
+            {
+                lastHash = at;
+                wordAfterHash = word;
+            }
+            else if (at < pattern.Length && (pattern[at] == "*" || pattern[at] == words[word]))
+            {
+                word++;
+            }
+            else if (lastHash >= 0)
+            {
+                at = lastHash;
+                word = ++wordAfterHash;
+            }
             else
+            {
                 return false;
+            }
         }
 
-        return pattern.Skip(p).All(part => part == "#");
+        return pattern.Skip(at).All(part => part == "#");
     }
 }

@@ -14,22 +14,22 @@ namespace LogCluster.Messaging.Shipping;
 /// </summary>
 internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
 {
-    /// <summary>For the records of one batch.</summary>
+    /// <summary>The room for the records of one batch.</summary>
     public int BatchBytesMax =>
         Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
 
-    /// <summary>Null if the topic does not exist.</summary>
-    public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig node) =>
-        image.FindTopic(name) is { } topic ? new(topic, TopicSettings.From(topic, image, node, NodeId.None, InstructionReader.For)) : null;
+    /// <summary>The topic with its settings in this image; null if it does not exist.</summary>
+    public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
+        image.FindTopic(name) is { } topic ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For)) : null;
 
-    /// <summary>Null if the topic takes the record; otherwise the end of a sentence about the topic.</summary>
+    /// <summary>Why the topic would refuse a record, as the end of a sentence about the topic; null if it takes it.</summary>
     public string? RefusalOf(OutgoingRecord record)
     {
         if (record.SizeBytesMax > BatchBytesMax)
             return "needs a larger max.message.bytes";
         if (record.Key is null && Settings.Validation.RequiresKeys)
             return "is compacted, and takes no record without a key";
-        if (Settings.Rule is not InstructionReader exchange)
+        if (InstructionReader.Of(Settings) is not { } exchange)
             return null;
         var fault = exchange.FaultOf(
             new()

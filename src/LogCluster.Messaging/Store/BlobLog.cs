@@ -10,8 +10,11 @@ using LogCluster.Storage;
 namespace LogCluster.Messaging.Store;
 
 /// <summary>
-/// Keeps messages of any size in the control records of a partition that this node leads. They replicate and move with it, and consumers
-/// skip them. Each fragment names the one before, and the offset of the last is the address. Throws <see cref="IOException"/>.
+/// Keeps blobs of any size in the control records of a partition that this node leads. They replicate and move with it, and consumers
+/// skip them. A blob is a chain of fragments, and the offset of the last one is its address. Throws <see cref="IOException"/>.
+/// <code>
+/// offset 40: [-1 | first bytes]   offset 42: [40 | more bytes]   offset 43: [42 | last bytes]   address: 43
+/// </code>
 /// </summary>
 public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache cache, TimeProvider time)
 {
@@ -29,7 +32,8 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
         using var writer = new WireWriter();
         VersionPrefix.Write(writer, message, version: 0);
         var blob = writer.WrittenSpan;
-        var (address, room) = (NoAddress, Math.Min(FragmentBytesMax, partition.Log.Config.SegmentBytes / 2));
+        var address = NoAddress;
+        var room = Math.Min(FragmentBytesMax, partition.Log.Config.SegmentBytes / 2);
         while (!blob.IsEmpty)
         {
             var size = Math.Min(room, blob.Length);
@@ -48,7 +52,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
         return address;
     }
 
-    /// <summary>For pages and indexes, which are read many times. The caller must not change the result.</summary>
+    /// <summary>Reads a page or an index through the node's cache. The caller must not change the result.</summary>
     public T ReadCached<T>(long address)
         where T : class, IMessage<T>
     {
@@ -59,7 +63,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
         return blob;
     }
 
-    /// <summary>Null if a fragment is below the log start offset.</summary>
+    /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>
     public (T Blob, int SizeBytes)? Read<T>(long address)
         where T : class, IMessage<T>
     {
@@ -83,10 +87,11 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
         return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length);
     }
 
-    /// <summary>Searches backwards in growing steps, so it reads little more than the records after that root.</summary>
+    /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>
     public long FindLastRoot()
     {
-        var (found, below) = (NoAddress, EndOffset);
+        var found = NoAddress;
+        var below = EndOffset;
         for (var step = 4L; found == NoAddress && below > StartOffset; step *= 2)
         {
             var from = Math.Max(StartOffset, below - step);
@@ -135,11 +140,11 @@ public sealed class BlobCache
     {
         lock (_lock)
         {
-            if (!_byAddress.TryGetValue((log, address), out var node))
+            if (!_byAddress.TryGetValue((log, address), out var cached))
                 return null;
-            _byUse.Remove(node);
-            _byUse.AddLast(node);
-            return node.Value.Blob;
+            _byUse.Remove(cached);
+            _byUse.AddLast(cached);
+            return cached.Value.Blob;
         }
     }
 

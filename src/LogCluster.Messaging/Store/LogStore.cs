@@ -4,9 +4,15 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Store;
 
 /// <summary>
-/// Sorted trees of any size inside the log of a partition (decision 0018). A commit appends the changes as one root, and every few
-/// megabytes a checkpoint writes them as runs. So a new leader reads one checkpoint and the roots after it. After an
-/// <see cref="IOException"/> it must be loaded again. Not thread-safe.
+/// Keeps named <see cref="SortedTree"/>s of any size inside the log of a partition (decision 0018), and commits their changes atomically.
+/// <code>
+/// log   [table] [table] [checkpoint] ...records... [root] ...records... [root] [table of a merge] [root]
+///          ^-------^------'   ^---------------------'  ^-----------------'  ^----------------------'
+/// </code>
+/// A commit appends one root: the changes since the previous root, and the owner's own state. Every few megabytes it writes the memtables
+/// as tables instead, and then a checkpoint: a root that lists all runs and has no predecessor. A new leader finds the last root, follows
+/// the chain back to the checkpoint, and replays the changes. Tables that no checkpoint lists are garbage, so a crash may come at any time.
+/// After an <see cref="IOException"/> the store must be loaded again. Not thread-safe.
 /// </summary>
 internal sealed class LogStore
 {
@@ -19,6 +25,7 @@ internal sealed class LogStore
     /// <summary>A checkpoint lists all tables, so a large store writes fewer. This is about eight times an entry of that list.</summary>
     private const long CostPerTableBytes = 300;
 
+    /// <summary>So many stores of a node get a whole <see cref="CheckpointBytes"/> of memory each. More stores divide that sum.</summary>
     private const int FullStoresMax = 8;
     private const int CheckpointDivisorMax = 64;
 
@@ -27,12 +34,16 @@ internal sealed class LogStore
     private readonly SortedDictionary<string, SortedTree> _trees = new(StringComparer.Ordinal);
     private readonly List<StoreRoot.Change> _changes = [];
     private long _costSinceCheckpoint;
-    private (int Count, long Bytes) _counted;
+    private int _countedChanges;
+    private long _countedBytes;
     private bool _wantsCheckpoint;
 
     public LogStore(BlobLog blobs, StoreRules rules)
     {
-        (_blobs, _rules, Address, NeededFromOffset) = (blobs, rules, blobs.FindLastRoot(), blobs.StartOffset);
+        _blobs = blobs;
+        _rules = rules;
+        Address = blobs.FindLastRoot();
+        NeededFromOffset = blobs.StartOffset;
         var roots = new Stack<StoreRoot>();
         var address = Address;
         for (; address != BlobLog.NoAddress && blobs.Read<StoreRoot>(address) is var (root, _); address = root.PreviousAddress)
@@ -43,10 +54,10 @@ internal sealed class LogStore
             foreach (var run in root.Runs)
             {
                 IsIncomplete |= run.Tables.RemoveAll(table => table.FirstOffset < blobs.StartOffset) > 0;
-                this[run.Tree].Runs.Add(new(blobs, run));
+                Tree(run.Tree).Runs.Add(new(blobs, run));
             }
 
-            root.Changes.ForEach(change => this[change.Tree].Apply(change));
+            root.Changes.ForEach(change => Tree(change.Tree).Apply(change));
             LoadedState = root.State.ToArray();
         }
 
@@ -60,7 +71,7 @@ internal sealed class LogStore
     /// <summary>Parts of the store were deleted, as by the retention of a Kafka node that led the partition.</summary>
     public bool IsIncomplete { get; }
 
-    /// <summary>Of the last root. Its changes count once the high watermark has passed it.</summary>
+    /// <summary>The offset of the last root. Its changes count once the high watermark has passed it.</summary>
     public long Address { get; private set; }
 
     /// <summary>The last root needs no record below this offset.</summary>
@@ -68,13 +79,14 @@ internal sealed class LogStore
 
     public long LiveBytes => Runs.SelectMany(run => run.Tables).Sum(table => (long)table.SizeBytes);
 
+    /// <summary>About the memory of the changes since the last commit.</summary>
     public long UncommittedBytes
     {
         get
         {
-            for (; _counted.Count < _changes.Count; _counted.Count++)
-                _counted.Bytes += ChangeCostBytes + (_changes[_counted.Count].Value?.Length ?? 0);
-            return _counted.Bytes;
+            for (; _countedChanges < _changes.Count; _countedChanges++)
+                _countedBytes += ChangeCostBytes + (_changes[_countedChanges].Value?.Length ?? 0);
+            return _countedBytes;
         }
     }
 
@@ -87,10 +99,17 @@ internal sealed class LogStore
 
     private IEnumerable<StoreRoot.Run> Runs => _trees.Values.SelectMany(tree => tree.Runs).Select(run => run.Stored);
 
-    public SortedTree this[string name] =>
-        _trees.TryGetValue(name, out var tree) ? tree : _trees[name] = new(name, _blobs, _changes, _rules);
+    /// <summary>The tree of this name, which is empty if it is new.</summary>
+    /// <param name="isHashed">See <see cref="SortedTree.IsHashed"/>.</param>
+    public SortedTree Tree(string name, bool isHashed = false)
+    {
+        if (!_trees.TryGetValue(name, out var tree))
+            _trees[name] = tree = new(name, _blobs, _changes, _rules);
+        tree.IsHashed |= isHashed;
+        return tree;
+    }
 
-    /// <summary>Makes the next commits move everything that is below the offset.</summary>
+    /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can go on.</summary>
     public void RewriteBelow(long offset)
     {
         foreach (var tree in _trees.Values)
@@ -104,38 +123,33 @@ internal sealed class LogStore
     }
 
     /// <summary>Stores the changes and the owner's state, all or nothing. Each commit also takes one step of the merges.</summary>
-    /// <param name="storeCount">Of the node. Many stores write their checkpoints sooner, because they share its memory.</param>
+    /// <param name="storeCount">The number of stores on this node. Many write their checkpoints sooner, because they share memory.</param>
     public void Commit(byte[] state, int storeCount)
     {
         foreach (var tree in _trees.Values.Where(tree => tree.IsMerging))
             _wantsCheckpoint |= tree.StepMerge();
         _costSinceCheckpoint += RootCostBytes + state.Length + UncommittedBytes;
         var share = CheckpointBytes / Math.Clamp(storeCount / FullStoresMax, 1, CheckpointDivisorMax);
-        if (
-            _wantsCheckpoint
-            || _costSinceCheckpoint >= Math.Clamp(Runs.Sum(run => run.Tables.Count * CostPerTableBytes), share, CheckpointBytes)
-        )
-            Checkpoint(state);
-        else
-            Address = _blobs.Append(
-                new StoreRoot
-                {
-                    PreviousAddress = Address,
-                    State = state,
-                    Changes = _changes,
-                }
-            );
+        var costMax = Math.Clamp(Runs.Sum(run => run.Tables.Count * CostPerTableBytes), share, CheckpointBytes);
+        var root =
+            _wantsCheckpoint || _costSinceCheckpoint >= costMax ? Checkpoint() : new() { PreviousAddress = Address, Changes = _changes };
+        root.State = state;
+        Address = _blobs.Append(root);
+        Invariant.Check(NeededFromOffset <= Address);
         _changes.Clear();
-        _counted = default;
+        _countedChanges = 0;
+        _countedBytes = 0;
     }
 
-    private void Checkpoint(byte[] state)
+    /// <summary>Writes the memtables, and returns the root that lists all runs.</summary>
+    private StoreRoot Checkpoint()
     {
         foreach (var tree in _trees.Values)
             tree.Flush();
         NeededFromOffset = Runs.SelectMany(run => run.Tables).Select(table => table.FirstOffset).Append(_blobs.EndOffset).Min();
-        Address = _blobs.Append(new StoreRoot { State = state, Runs = [.. Runs] });
-        (_costSinceCheckpoint, _wantsCheckpoint) = (0, false);
+        _costSinceCheckpoint = 0;
+        _wantsCheckpoint = false;
+        return new() { Runs = [.. Runs] };
     }
 }
 
@@ -148,5 +162,6 @@ public abstract class StoreRules
     /// <summary>A merge may have copied entries that are trimmed since.</summary>
     public virtual bool TrimsMerges => true;
 
+    /// <summary>The next leader must repeat a trim, or it finds messages again that have left.</summary>
     public virtual bool LogsTrims => true;
 }

@@ -4,8 +4,15 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Store;
 
 /// <summary>
-/// Sorted entries in the log: tables of pages, each table with an index. Memory holds only the list of tables. A trim raises the floor
-/// instead of writing tombstones.
+/// One run of a <see cref="SortedTree"/>: entries in ascending order, which the log holds as tables. Memory has only the list of tables.
+/// <code>
+/// run     floor, and for each table: its last key, and the address of its index      StoreRoot.Run
+///                                        |
+/// table   [page] [page] [page] [index] &lt;-+                                           2 MB
+/// index   a Bloom filter, and for each page: its last key and its address            StoreIndex
+/// page    keys with their values or tombstones                                       StorePage, 16 KB
+/// </code>
+/// So a look-up is three binary searches, and reads at most an index and a page. Keys below the floor count as deleted.
 /// </summary>
 internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 {
@@ -44,7 +51,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         stored.Tables.RemoveRange(0, CountBelow(stored.Tables, Floor, LastOf));
     }
 
-    /// <summary>Both ends are inclusive. If their high halves are equal, the filters save most reads.</summary>
+    /// <summary>The entries between two keys, inclusive. If their high halves are equal, the filters save most reads.</summary>
     public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to)
     {
         from = from < Floor ? Floor : from;
@@ -74,7 +81,8 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         foreach (var table in StoreEntry.Split(entries, TableBytes))
         {
             Invariant.Check(table[0].Key >= End);
-            var (index, firstOffset) = (new StoreIndex { Filter = hasFilter ? FilterOf(table) : default }, blobs.EndOffset);
+            var index = new StoreIndex { Filter = hasFilter ? FilterOf(table) : default };
+            var firstOffset = blobs.EndOffset;
             foreach (var some in StoreEntry.Split(table, PageBytes))
             {
                 var page = new StorePage
@@ -144,11 +152,15 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 
     private static int CountBelow<T>(List<T> sorted, StoreKey key, Func<T, StoreKey> keyOf)
     {
-        var (low, high) = (0, sorted.Count);
+        var low = 0;
+        var high = sorted.Count;
         while (low < high)
         {
             var middle = (low + high) / 2;
-            (low, high) = keyOf(sorted[middle]) < key ? (middle + 1, high) : (low, middle);
+            if (keyOf(sorted[middle]) < key)
+                low = middle + 1;
+            else
+                high = middle;
         }
 
         return low;

@@ -4,102 +4,87 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Store;
 
 /// <summary>
-/// One sorted map of a <see cref="LogStore"/>, as a log-structured merge tree: recent entries are in memory, and older ones in runs that
-/// are merged in tiers. A change ends all enumerations.
+/// One sorted map of a <see cref="LogStore"/>, as a log-structured merge tree. A change ends all enumerations. Not thread-safe.
+/// <code>
+/// memtable  [b=2] [f=deleted]              newest: takes each Put and Delete, and a flush writes it as a run
+/// level 0   [a=1 b=1]  [c=1 f=1]           a read merges all rows, and the newest entry of a key wins
+/// level 1   [a=0 c=0 d=0 e=0 g=0]          oldest: the merge of RunsPerMerge neighbouring runs of level 0
+/// </code>
+/// A delete writes a tombstone, which hides the key in older runs until a merge reaches the oldest one. A trim deletes a whole prefix
+/// without tombstones: it raises the floor of every run. A merge writes one table in each commit, and reads use its inputs until it ends.
 /// </summary>
 /// <param name="changes">The changes of the store since its last commit.</param>
 internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreRules rules)
 {
-    private readonly SortedSet<StoreEntry> _recent = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
+    private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];
 
-    /// <summary>The high halves of its keys are hashes that are looked up. Such a tree has filters, and fewer runs.</summary>
+    /// <summary>Tunes the tree for look-ups by a hash in the high half of the key: it gets Bloom filters, and fewer runs.</summary>
     public bool IsHashed { get; set; }
 
-    /// <summary>Merges drop these entries.</summary>
+    /// <summary>Selects the entries that have expired. Merges drop them, so reads may or may not still find them.</summary>
     public Func<StoreEntry, bool> IsObsolete { get; set; } = _ => false;
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>The part of the tree that is in the log, oldest run first.</summary>
     public List<SortedRun> Runs { get; } = [];
 
     public bool IsMerging => _merges.Count > 0;
 
     private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
 
-    public void Put(StoreKey key, byte[] value) =>
-        Change(
-            new()
-            {
-                Tree = name,
-                High = key.High,
-                Low = key.Low,
-                Value = value,
-            }
-        );
+    public void Put(StoreKey key, byte[] value) => Change(key, value);
 
-    public void Delete(StoreKey key) =>
-        Change(
-            new()
-            {
-                Tree = name,
-                High = key.High,
-                Low = key.Low,
-                Value = null,
-            }
-        );
+    public void Delete(StoreKey key) => Change(key, value: null);
 
     /// <summary>Deletes all keys up to this one, inclusive. Smaller keys may be added again.</summary>
-    public void TrimThrough(StoreKey key) =>
-        Change(
-            new()
-            {
-                Tree = name,
-                High = key.High,
-                Low = key.Low,
-                IsTrim = true,
-            }
-        );
+    public void TrimThrough(StoreKey key) => Change(key, value: null, isTrim: true);
 
-    /// <summary>With tombstones, so that a caller can limit its work.</summary>
-    public IEnumerable<StoreEntry> All() => Runs.Count == 0 ? _recent : Range(StoreKey.Min, StoreKey.Max);
+    /// <summary>All entries in the order of their keys. Tombstones are among them, so that a caller can limit its work.</summary>
+    public IEnumerable<StoreEntry> All() => Runs.Count == 0 ? _memtable : Range(StoreKey.Min, StoreKey.Max);
 
     public IEnumerable<StoreEntry> WithHigh(long high) =>
         Range(new(high, long.MinValue), new(high, long.MaxValue)).Where(entry => entry.Value is not null);
 
     public ReadOnlyMemory<byte>? Find(StoreKey key) => Range(key, key).FirstOrDefault().Value;
 
+    /// <summary>Makes a change in memory only. A new leader replays the changes since the last checkpoint with it.</summary>
     public void Apply(StoreRoot.Change change)
     {
         var entry = new StoreEntry(new(change.High, change.Low), change.Value);
         if (change.IsTrim)
         {
-            while (_recent.Count > 0 && _recent.Min.Key <= entry.Key)
-                _recent.Remove(_recent.Min);
+            while (_memtable.Count > 0 && _memtable.Min.Key <= entry.Key)
+                _memtable.Remove(_memtable.Min);
             foreach (var run in Runs.Concat(_merges.Select(merge => merge.Output).Where(_ => rules.TrimsMerges)))
                 run.TrimThrough(entry.Key);
         }
-        else if (!_recent.Add(entry))
+        else if (!_memtable.Add(entry))
         {
-            _recent.Remove(entry);
+            _memtable.Remove(entry);
             // An entry that no run has needs no tombstone. They would pile up under an id that is replaced again and again.
             if (entry.Value is not null || Runs.Exists(run => run.Range(entry.Key, entry.Key).Any()))
-                _recent.Add(entry);
+                _memtable.Add(entry);
         }
     }
 
-    /// <summary>Writes the recent entries. Ascending keys, as of a queue or a fixed delay, extend the last run and need no merge.</summary>
+    /// <summary>Writes the memtable. Ascending keys, as of a queue or a fixed delay, extend the last run and need no merge.</summary>
     public void Flush()
     {
         Runs.RemoveAll(run => run.IsEmpty && !IsInput(run));
-        _recent.RemoveWhere(entry => entry.Value is null && rules.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
-        if (_recent.Count > 0)
+        _memtable.RemoveWhere(entry => entry.Value is null && rules.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
+        if (_memtable.Count > 0)
         {
-            if (Runs is not [.., var last] || IsInput(last) || _recent.Min.Key < last.End)
+            if (Runs is not [.., var last] || IsInput(last) || _memtable.Min.Key < last.End)
                 Runs.Add(SortedRun.Create(blobs, name, level: 0));
-            Runs[^1].Append(_recent, IsHashed);
-            _recent.Clear();
+            Runs[^1].Append(_memtable, IsHashed);
+            _memtable.Clear();
         }
 
+        BeginMerges();
+    }
+
+    private void BeginMerges()
+    {
         for (var first = 0; first + RunsPerMerge <= Runs.Count; first++)
         {
             var tier = Runs.GetRange(first, RunsPerMerge);
@@ -120,6 +105,8 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     {
         var merge = _merges.MinBy(merge => merge.Output.Stored.Level)!;
         var at = Runs.IndexOf(merge.Inputs[0]);
+        // The output takes the place of its inputs, which keeps the order of ages only if they are neighbours.
+        Invariant.Check(at >= 0 && Runs[at + merge.Inputs.Count - 1] == merge.Inputs[^1]);
         var table = SortedRun.TakeTable(StoreEntry.Merge(NewestFirst(merge.Inputs, merge.Next, StoreKey.Max)));
         if (table.Count > 0)
         {
@@ -137,22 +124,31 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         return true;
     }
 
-    private void Change(StoreRoot.Change change)
+    private void Change(StoreKey key, ReadOnlyMemory<byte>? value, bool isTrim = false)
     {
+        Invariant.Check(key.Low < long.MaxValue);
+        var change = new StoreRoot.Change
+        {
+            Tree = name,
+            High = key.High,
+            Low = key.Low,
+            IsTrim = isTrim,
+            Value = value,
+        };
         Apply(change);
         if (!change.IsTrim || rules.LogsTrims)
             changes.Add(change);
     }
 
     private IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to) =>
-        StoreEntry.Merge(NewestFirst(Runs, from, to).Prepend(_recent.GetViewBetween(new(from, null), new(to, null))));
+        StoreEntry.Merge(NewestFirst(Runs, from, to).Prepend(_memtable.GetViewBetween(new(from, null), new(to, null))));
 
     private static IEnumerable<IEnumerable<StoreEntry>> NewestFirst(IEnumerable<SortedRun> runs, StoreKey from, StoreKey to) =>
         runs.Reverse().Select(run => run.Range(from, to));
 
     private bool IsInput(SortedRun run) => _merges.Exists(merge => merge.Inputs.Contains(run));
 
-    /// <summary>Its progress is not stored: the next leader begins again.</summary>
+    /// <summary>A merge that is under way. Its progress is not stored, so the next leader begins it again.</summary>
     private sealed record RunMerge(List<SortedRun> Inputs, SortedRun Output)
     {
         public StoreKey Next { get; set; } = StoreKey.Min;

@@ -30,10 +30,11 @@ internal readonly record struct StoreEntry(StoreKey Key, ReadOnlyMemory<byte>? V
         }
     }
 
-    /// <summary>Each part ends with the entry that fills it.</summary>
+    /// <summary>Divides entries into parts of about this size. Each part ends with the entry that fills it.</summary>
     public static IEnumerable<List<StoreEntry>> Split(IEnumerable<StoreEntry> entries, int partBytes)
     {
-        var (part, bytes) = (new List<StoreEntry>(), 0);
+        var part = new List<StoreEntry>();
+        var bytes = 0;
         foreach (var entry in entries)
         {
             part.Add(entry);
@@ -41,7 +42,8 @@ internal readonly record struct StoreEntry(StoreKey Key, ReadOnlyMemory<byte>? V
             if (bytes < partBytes)
                 continue;
             yield return part;
-            (part, bytes) = ([], 0);
+            part = [];
+            bytes = 0;
         }
 
         if (part.Count > 0)
@@ -49,7 +51,7 @@ internal readonly record struct StoreEntry(StoreKey Key, ReadOnlyMemory<byte>? V
     }
 }
 
-/// <summary>Sorts by its high half first. The low half stays below <see cref="long.MaxValue"/>.</summary>
+/// <summary>A key of a tree. It sorts by its high half first. The low half stays below <see cref="long.MaxValue"/>.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct StoreKey(long High, long Low) : IComparable<StoreKey>
 {
