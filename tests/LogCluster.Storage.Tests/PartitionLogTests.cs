@@ -148,4 +148,20 @@ public sealed class PartitionLogTests
         test.Reopen();
         Assert.Equal([new(TestLog.Epoch, 0), new(new LeaderEpoch(3), 1)], test.Log.LeaderEpochs.Entries);
     }
+
+    [Fact]
+    public void Records_that_a_crash_brings_back_below_the_log_start_offset_keep_their_epoch()
+    {
+        var test = new TestLog();
+        for (var i = 0; i < 50; i++)
+            test.Append(2);
+        test.Log.Flush(test.NowMs);
+        test.Log.Retention.AdvanceLogStartOffset(10);
+
+        // The file of the epochs has the new start, and the checkpoint of the directory still has the old one.
+        var options = new LogOpenOptions { LogStartOffset = 4, RecoveryPoint = 100 };
+        using var loaded = PartitionLog.Open(test.Disk, TestLog.Directory, test.Log.Partition, test.Log.Config, options);
+        Assert.Equal(4, loaded.LogStartOffset);
+        Assert.Equal(TestLog.Epoch, loaded.LeaderEpochs.EpochAt(4));
+    }
 }

@@ -66,7 +66,7 @@ internal sealed class LogLoader
             logEndOffset = logStartOffset;
         }
 
-        if (_epochsLost && logEndOffset > segments[0].BaseOffset)
+        if ((_epochsLost || EpochsStartLate(segments[0], logStartOffset)) && logEndOffset > segments[0].BaseOffset)
             RebuildEpochs(segments);
         _epochs.TrimTo(logStartOffset, logEndOffset);
         // A crash may bring back snapshots that were deleted together with truncated records.
@@ -345,6 +345,15 @@ internal sealed class LogLoader
             _epochs.Assign(epoch, baseOffset);
         else if (epoch != LeaderEpoch.None && baseOffset >= _options.LogStartOffset && _epochs.EpochAt(baseOffset) != epoch)
             _epochsLost = true;
+    }
+
+    /// <summary>A crash may undo a new log start offset that the epochs have followed. The first records then lack theirs.</summary>
+    private bool EpochsStartLate(LogSegment first, long logStartOffset)
+    {
+        if (_options.WasCleanlyClosed || _epochs.Entries is not [var oldest, ..] || oldest.StartOffset <= logStartOffset)
+            return false;
+        var walker = new BatchWalker(first.File, 0, first.SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
+        return walker.MoveNext() && walker.Current.BaseOffset < oldest.StartOffset && walker.Current.LeaderEpoch != LeaderEpoch.None;
     }
 
     private void RebuildEpochs(List<LogSegment> segments)
