@@ -28,7 +28,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
     public bool IsEmpty => stored.Tables.Count == 0;
 
     /// <summary>Entries from this key on may be appended.</summary>
-    public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next : Floor;
+    public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next() : Floor;
 
     private StoreKey Floor => new(stored.FloorHigh, stored.FloorLow);
 
@@ -47,7 +47,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
     public void TrimThrough(StoreKey key)
     {
         if (key >= Floor)
-            (stored.FloorHigh, stored.FloorLow) = key.Next;
+            (stored.FloorHigh, stored.FloorLow) = key.Next();
         stored.Tables.RemoveRange(0, CountBelow(stored.Tables, Floor, LastOf));
     }
 

@@ -114,7 +114,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
                 table.Where(entry => entry.Value is null ? !rules.MayDropTombstones(hasOlderRuns: at > 0) : !IsObsolete(entry)),
                 IsHashed
             );
-            merge.Next = table[^1].Key.Next;
+            merge.Next = table[^1].Key.Next();
             return false;
         }
 

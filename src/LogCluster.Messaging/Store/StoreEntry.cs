@@ -59,7 +59,8 @@ internal readonly record struct StoreKey(long High, long Low) : IComparable<Stor
 
     public static StoreKey Max => new(long.MaxValue, long.MaxValue);
 
-    public StoreKey Next => new(High, Low + 1);
+    /// <summary>The smallest key above this one. A property would make the generated ToString recurse without end.</summary>
+    public StoreKey Next() => new(High, Low + 1);
 
     public int CompareTo(StoreKey other) => High != other.High ? High.CompareTo(other.High) : Low.CompareTo(other.Low);
 
