@@ -233,7 +233,7 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Asks the producer for its decision. Without a dead-letter topic the message stays, so a late commit still finds it.</summary>
+    /// <summary>Asks the producer to decide. Without a dead-letter topic the message stays, so a late commit finds it.</summary>
     private void CheckBack(ExchangeMessage message)
     {
         if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)

@@ -15,7 +15,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// <code>
 /// 1. read       new records of the log go to the Dispatcher
 /// 2. fire       due messages leave the schedule, but only up to the time of the last record read: an unread one may cancel them
-/// 3. ship       each Outbox removes the messages that its target has confirmed, and plans its next shipment
+/// 3. ship       the Shipper of each Outbox takes a step: it removes the messages that have arrived, and plans the next shipment
 /// 4. commit     the read position, the trees and the planned shipments are stored together
 /// </code>
 /// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
@@ -30,6 +30,7 @@ internal sealed class Exchange
     private readonly ExchangeServices _services;
     private readonly ExchangeContext _context;
     private readonly MessageSchedule _schedule;
+    private readonly TurnSteps _steps;
     private readonly Outboxes _outboxes;
     private readonly Dispatcher _dispatcher;
     private readonly SourceReader? _source;
@@ -47,13 +48,15 @@ internal sealed class Exchange
         _services = services;
         _context = new(partition.TopicPartition, store, instructions, services.Time) { Rules = services.Rules, Metrics = services.Metrics };
         _schedule = new(store, State);
-        _outboxes = new(_context, services, wake);
+        _steps = new(services.Time, wake);
+        _outboxes = new(_context, _steps, services);
         _dispatcher = new(_context, _schedule, _outboxes);
-        _source = _context.Source is null ? null : new(_context, _dispatcher, services, _outboxes);
+        _source = _context.Source is null ? null : new(_context, _dispatcher, _steps, services);
         _source?.Begin();
         State.Position = Math.Max(State.Position, partition.Log.LogStartOffset);
-        if (Store.IsIncomplete || !services.Rules.RepeatsShipments)
+        if (Store.IsIncomplete)
             Recount();
+        _outboxes.Busy.ForEach(outbox => outbox.StartShipping());
     }
 
     public LogStore Store => _context.Store;
@@ -70,32 +73,31 @@ internal sealed class Exchange
         var nowMs = _context.NowMs;
         var endOffset = _partition.HighWatermark.Current;
         var position = State.Position;
-        var hasChanged = false;
+        _context.MustCommit = false;
         // Messages that were unroutable come before later ones.
         if (!_dispatcher.Reroute())
         {
-            hasChanged = ReadSome();
+            _context.MustCommit |= ReadSome();
             _dispatcher.FireDue(_context.Rules.HorizonMs(nowMs, State.Position >= endOffset ? nowMs : _readUpToMs));
         }
 
         // A backlog waits in its source, not in the outboxes.
-        if (
-            _source is not null
-            && State.Unroutable == 0
-            && _outboxes.Busy.TrueForAll(outbox => outbox.Stored.Count == outbox.Stored.InFlight?.Count)
-        )
-            hasChanged |= _source.Advance();
-        foreach (var outbox in _outboxes.Busy)
-            hasChanged |= outbox.Advance();
-        if (!hasChanged && !Store.HasWork)
-            return State.Position > position;
+        var isAllInFlight = _outboxes.Busy.TrueForAll(outbox => outbox.Stored.Count == outbox.Stored.InFlight?.Count);
+        if (_source is not null && State.Unroutable == 0 && isAllInFlight)
+            _context.MustCommit |= _source.Advance();
+        var hasStepped = _steps.RunAll();
+        if (!_context.MustCommit && !Store.HasWork)
+            return hasStepped || State.Position > position;
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
         Store.Commit(VersionPrefix.Encode(State), _services.LedCount);
         return true;
     }
 
-    /// <summary>Call it only when the last turn is replicated.</summary>
-    public void Send() => _outboxes.Busy.ForEach(outbox => outbox.Send());
+    /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
+    public void OnReplicated() => _steps.OnReplicated();
+
+    /// <summary>Ends its shippers.</summary>
+    public void Close() => _steps.Close();
 
     /// <summary>Applies retention to all that is neither unread nor pending. Call it only when the last turn is replicated.</summary>
     public void DeleteOldRecords()

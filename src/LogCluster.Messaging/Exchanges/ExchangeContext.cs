@@ -8,7 +8,6 @@ using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
 using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Exchanges;
@@ -24,6 +23,9 @@ internal sealed class ExchangeContext(TopicPartition id, LogStore store, Instruc
     public LogStore Store => store;
 
     public ExchangeState State { get; } = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
+
+    /// <summary>The state has changed in this turn. The store notices changes of its trees by itself.</summary>
+    public bool MustCommit { get; set; }
 
     /// <summary>Has the settings of the exchange. Each turn begins with the newest ones.</summary>
     public InstructionReader Instructions { get; set; } = instructions;

@@ -51,6 +51,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                     OnFailure(e);
             }
 
+            _exchange?.Close();
             await InTurnAsync(() => _exchange = null);
             await _wakes.WaitForAsync(long.MaxValue, Tick);
         }
@@ -93,7 +94,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
             {
                 if (highWatermark > exchange.Store.Address || !services.Rules.WaitsForCommit)
                 {
-                    exchange.Send();
+                    exchange.OnReplicated();
                     if (partition.Producing.HasEnoughInSync && IsTime(ref cleanedAt, cleanInterval))
                         exchange.DeleteOldRecords();
                     if (partition.Producing.HasEnoughInSync)

@@ -1,12 +1,10 @@
-using LogCluster.Core;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
 
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>The rules behind the promises of an exchange. Only the simulator replaces them, to prove that its checks notice.</summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
 public class ExchangeRules : StoreRules
-#pragma warning restore CA1852
 {
     public static readonly ExchangeRules Right = new();
 
@@ -21,10 +19,7 @@ public class ExchangeRules : StoreRules
     /// <summary>A shipment leaves only when every successor will know of it.</summary>
     public virtual bool WaitsForCommit => true;
 
-    /// <summary>Only the same producer id and sequence let a target recognise records that it has already.</summary>
-    public virtual bool RepeatsShipments => true;
-
-    public virtual bool IsShipped(ErrorCode result) => result == ErrorCode.None;
+    public ShippingRules Shipping { get; init; } = ShippingRules.Right;
 
     /// <summary>Retention must spare the tables and roots that the store still needs.</summary>
     public virtual long DeletableBelow(long retainedFrom, long neededFrom) => Math.Min(retainedFrom, neededFrom);

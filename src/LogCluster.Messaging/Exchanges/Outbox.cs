@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
@@ -10,227 +9,178 @@ using LogCluster.Rules;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>
-/// The due messages for one target topic, in order. It delivers them exactly once, a shipment at a time: <see cref="Advance"/> plans one
-/// with a ticket for each partition, the exchange commits that, and <see cref="Send"/> sends it until every partition has confirmed. Not
-/// thread-safe.
+/// The due messages for one target topic, in order, as the source of a <see cref="Shipper"/>. That runs as long as the outbox has messages.
+/// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
+    : IShipmentSource
 {
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(1);
-
-    /// <summary>(serial, 0) to the message.</summary>
+    /// <summary>The messages, under the key (serial, 0).</summary>
     private readonly SortedTree _queue = exchange.Store.Tree($">{stored.Topic}");
-    private readonly Dictionary<TopicIdPartition, int> _sequences = [];
+    private Shipper? _shipper;
 
-    /// <summary>
-    /// Each leader takes a new one. If a power loss has taken tickets from the log, old sequences would drop new records.
-    /// </summary>
-    private Task<long?>? _producerId;
-
-    private List<Parcel>? _parcels;
-    private Task<List<ErrorCode>>? _sending;
-    private (long ImageOffset, DeliveryTarget? Target) _known = (-1, null);
+    /// <summary>The messages of the current shipment.</summary>
+    private List<Delivery> _deliveries = [];
+    private DeliveryTarget? _target;
+    private long _targetImageOffset = -1;
     private int _shipmentCount;
 
     public ExchangeState.Outbox Stored => stored;
 
-    /// <summary>Why the first message waits; null while all goes well.</summary>
-    public string? WaitReason { get; private set; }
-
     public IEnumerable<ExchangeMessage> Messages => _queue.All().Select(entry => ExchangeMessages.Decode(entry.Value));
 
+    public bool IsClosed => all.Steps.IsClosed;
+
+    public string Topic => stored.Topic;
+
+    public bool IsEmpty => stored.Count == 0;
+
+    public string? WaitReason { get; private set; }
+
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
+
+    private IEnumerable<Delivery> Deliveries => _queue.All().Select(DeliveryOf);
 
     public void Add(byte[] message)
     {
         _queue.Put(new(exchange.State.NextSerial++, 0), message);
         stored.Count++;
+        if (stored.Count == 1)
+            StartShipping();
     }
 
-    /// <summary>Takes the results of the last attempt, and plans the next shipment. True if there is something to commit.</summary>
-    public bool Advance()
+    public void StartShipping()
     {
-        if (_sending is { IsCompleted: false })
-            return false;
-        var hasChanged = false;
-        if (_sending is not null)
-            hasChanged = ApplyResults(stored.InFlight!, _sending.GetAwaiter().GetResult());
-        _sending = null;
-        if (stored is { InFlight: null, Count: > 0 })
-            hasChanged |= Plan();
-        return hasChanged;
+        _shipper ??= new(this, services.Producer, exchange.Rules.Shipping, services.Time);
+        all.Steps.Watch(_shipper.ShipAllAsync());
     }
 
-    /// <summary>Call it only when the state is replicated.</summary>
-    public void Send()
+    public Task<bool> CommitAsync(Action step) => all.Steps.CommitAsync(step);
+
+    public Shipment? Resume()
     {
-        if (_sending is not null || stored.InFlight is not { } shipment)
-            return;
-        _parcels ??= [.. _queue.All().Take(shipment.Count).Select(ParcelOf)];
-        _sending = all.WakeAfter(SendAsync(shipment, _parcels.ToLookup(parcel => parcel.PartitionIn(shipment), parcel => parcel.Record)));
+        if (stored.InFlight is not { } shipment)
+            return null;
+        _deliveries = [.. Deliveries.Take(shipment.Count)];
+        var records = _deliveries.ToLookup(PartitionOf, delivery => delivery.Record);
+        return new(
+            shipment.TopicId,
+            shipment.Batches.ConvertAll(one => new OutgoingBatch(one.Partition, [.. records[one.Partition]], one.ProducerId, one.Sequence)),
+            shipment.ImageOffset
+        );
     }
 
-    private async Task<List<ErrorCode>> SendAsync(ExchangeState.StoredShipment shipment, ILookup<int, OutgoingRecord> batches)
-    {
-        var results = await shipment
-            .Batches.Select(ticket =>
-                services.Producer.SendAsync(
-                    new(new(shipment.TopicId, ticket.Partition), ticket.ProducerId, ticket.Sequence),
-                    batches[ticket.Partition]
-                )
-            )
-            .InOrderAsync();
-        if (results.Find(error => error != ErrorCode.None) is var error and not ErrorCode.None)
-            await Task.Delay(error.IsRetriable() ? RetryPause : StuckPause, services.Time);
-        return results;
-    }
-
-    private bool Plan()
+    /// <summary>
+    /// Takes the first messages that the target treats alike. If it accepts them, they are the next shipment. If it would refuse them, they
+    /// become dead letters without an attempt, so they take no others with them. Without a dead-letter topic the whole outbox waits.
+    /// </summary>
+    public Shipment? Plan()
     {
         var image = services.Image;
-        if (_known.ImageOffset != image.NextOffset)
-            _known = (image.NextOffset, DeliveryTarget.Find(stored.Topic, image, services.Config));
-        var (target, parcels) = (_known.Target, new List<Parcel>());
-        var room = Math.Min(ShipmentBytesMax, target?.BatchBytesMax ?? int.MaxValue);
-        foreach (var parcel in _queue.All().Select(ParcelOf))
+        if (_targetImageOffset != image.NextOffset)
+            _target = DeliveryTarget.Find(Topic, image, services.Config);
+        _targetImageOffset = image.NextOffset;
+        var refusal = RefusalOf(Deliveries.First());
+        WaitReason = all.CanDeadLetter(Topic) ? null : refusal;
+        // Many outboxes may make dead letters in one turn. Those that find it full go on in the next one.
+        if (WaitReason is not null || (refusal is not null && exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
+            return null;
+
+        _deliveries = [];
+        var room = Math.Min(ShipmentBytesMax, _target?.BatchBytesMax ?? int.MaxValue);
+        foreach (var delivery in Deliveries)
         {
-            var refusal = target is null ? "does not exist" : target.RefusalOf(parcel.Record);
-            room -= parcel.Record.SizeBytesMax;
-            if (parcels.Count > 0 && (room < 0 || refusal != WaitReason))
+            room -= delivery.Record.SizeBytesMax;
+            if (_deliveries.Count > 0 && (room < 0 || RefusalOf(delivery) != refusal))
                 break;
-            WaitReason = refusal;
-            if (
-                refusal is not null
-                && (!all.CanDeadLetter(stored.Topic) || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes)
-            )
-                return false;
-            parcels.Add(parcel);
+            _deliveries.Add(delivery);
         }
 
-        if (WaitReason is not null)
+        if (refusal is not null)
         {
-            DeadLetter(parcels);
-            Remove(parcels);
-            return true;
+            DeadLetter(_deliveries, refusal);
+            RemoveDeliveries();
+            return null;
         }
 
-        if (ProducerId() is not { } producerId)
-            return false;
-        var (id, count) = (target!.Topic.Id, target.Topic.Partitions.Count);
-        var shipment = new ExchangeState.StoredShipment
+        var topic = _target!.Topic;
+        stored.InFlight = new()
         {
-            TopicId = id,
+            TopicId = topic.Id,
             ImageOffset = image.NextOffset,
-            PartitionCount = count,
-            KeylessPartition = (_shipmentCount++ & int.MaxValue) % count,
-            Count = parcels.Count,
+            PartitionCount = topic.Partitions.Count,
+            KeylessPartition = (_shipmentCount++ & int.MaxValue) % topic.Partitions.Count,
+            Count = _deliveries.Count,
         };
-        foreach (var (partition, records) in parcels.CountBy(parcel => parcel.PartitionIn(shipment)))
-            shipment.Batches.Add(TicketOf(producerId, new(id, partition), records));
-        (stored.InFlight, _parcels) = (shipment, parcels);
+        var batches = _deliveries.GroupBy(PartitionOf, delivery => delivery.Record);
+        return new(topic.Id, [.. batches.Select(records => new OutgoingBatch(records.Key, [.. records]))], image.NextOffset);
+    }
+
+    public void Store(Shipment? shipment)
+    {
+        Invariant.Check(stored.InFlight?.Count == _deliveries.Count);
+        exchange.MustCommit = true;
+        if (shipment is null)
+            stored.InFlight = null;
+        else
+            stored.InFlight!.Batches = shipment.Batches.ConvertAll(batch => new ExchangeState.Batch
+            {
+                Partition = batch.Partition,
+                ProducerId = batch.ProducerId,
+                Sequence = batch.Sequence,
+            });
+    }
+
+    public void OnError(OutgoingBatch batch, ErrorCode error) => WaitReason = $"answers {error} for partition {batch.Partition}";
+
+    public bool TryTakeBack(OutgoingBatch batch)
+    {
+        if (!all.CanDeadLetter(Topic))
+            return false;
+        DeadLetter(_deliveries.Where(delivery => PartitionOf(delivery) == batch.Partition), WaitReason!);
         return true;
     }
 
-    private bool ApplyResults(ExchangeState.StoredShipment shipment, List<ErrorCode> results)
+    public void Complete()
     {
-        var (image, before) = (services.Image, shipment.Batches);
-        if (
-            image.NextOffset >= shipment.ImageOffset
-            && image.FindTopic(shipment.TopicId) is null
-            && results.Exists(error => error != ErrorCode.None)
-        )
-        {
-            stored.InFlight = null;
-            return true;
-        }
-
-        shipment.Batches =
-        [
-            .. before
-                .Zip(results, (ticket, error) => exchange.Rules.IsShipped(error) ? null : Recover(shipment, ticket, error))
-                .OfType<ExchangeState.Batch>(),
-        ];
-        if (shipment.Batches.Count == 0)
-        {
-            exchange.OnDelivered(_parcels!.Count, _parcels[0].Message.DueMs);
-            Remove(_parcels);
-        }
-
-        return !shipment.Batches.SequenceEqual(before);
+        exchange.OnDelivered(_deliveries.Count, _deliveries[0].Message.DueMs);
+        RemoveDeliveries();
     }
 
-    /// <summary>The ticket for the next attempt; null if the records have become dead letters.</summary>
-    private ExchangeState.Batch? Recover(ExchangeState.StoredShipment shipment, ExchangeState.Batch ticket, ErrorCode error)
+    private string? RefusalOf(Delivery delivery) => _target is null ? "does not exist" : _target.RefusalOf(delivery.Record);
+
+    /// <summary>Depends only on the stored shipment, so that a new leader makes the same batches.</summary>
+    private int PartitionOf(Delivery delivery) =>
+        delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
+        : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
+        : stored.InFlight!.KeylessPartition;
+
+    private void DeadLetter(IEnumerable<Delivery> deliveries, string refusal)
     {
-        WaitReason = $"answers {error} for partition {ticket.Partition}";
-        var parcels = _parcels!.Where(parcel => parcel.PartitionIn(shipment) == ticket.Partition);
-        switch (error)
-        {
-            case ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge when all.CanDeadLetter(stored.Topic):
-                DeadLetter(parcels);
-                _producerId = null;
-                return null;
-            // The target has lost earlier batches, so it does not have this one either.
-            case ErrorCode.OutOfOrderSequenceNumber or ErrorCode.UnknownProducerId or ErrorCode.InvalidProducerEpoch:
-                if (ProducerId() == ticket.ProducerId)
-                    _producerId = null;
-                return ProducerId() is { } fresh ? TicketOf(fresh, new(shipment.TopicId, ticket.Partition), parcels.Count()) : ticket;
-            default:
-                return ticket;
-        }
+        foreach (var delivery in deliveries)
+            _ = all.TryDeadLetter(delivery.Message, Topic, $"its target {refusal}");
     }
 
-    /// <summary>Null until a controller has given one.</summary>
-    private long? ProducerId()
+    private void RemoveDeliveries()
     {
-        if (_producerId is null or { IsCompleted: true, Result: null })
-        {
-            _sequences.Clear();
-            _producerId = all.WakeAfter(services.Producer.TryBeginAsync());
-        }
-
-        return _producerId.IsCompleted ? _producerId.Result : null;
+        Invariant.Check(_deliveries.Count <= stored.Count);
+        _queue.TrimThrough(_deliveries[^1].Key);
+        exchange.MustCommit = true;
+        stored.Count -= _deliveries.Count;
+        stored.InFlight = null;
+        _deliveries = [];
+        WaitReason = null;
     }
 
-    private ExchangeState.Batch TicketOf(long producerId, TopicIdPartition target, int recordCount)
-    {
-        var sequence = _sequences.GetValueOrDefault(target);
-        _sequences[target] = ProducerSequence.Add(sequence, recordCount);
-        return new()
-        {
-            Partition = target.Partition,
-            ProducerId = producerId,
-            Sequence = sequence,
-        };
-    }
-
-    private void DeadLetter(IEnumerable<Parcel> parcels)
-    {
-        foreach (var parcel in parcels)
-            _ = all.TryDeadLetter(parcel.Message, stored.Topic, $"its target {WaitReason}");
-    }
-
-    private void Remove(List<Parcel> first)
-    {
-        _queue.TrimThrough(first[^1].Key);
-        (stored.Count, stored.InFlight, _parcels, WaitReason) = (stored.Count - first.Count, null, null, null);
-    }
-
-    private Parcel ParcelOf(StoreEntry entry)
+    private Delivery DeliveryOf(StoreEntry entry)
     {
         var message = ExchangeMessages.Decode(entry.Value);
         var headers = message.Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
         var origin = message.IsCopy ? new(exchange.Source!.Topic, exchange.Id.Partition) : exchange.Id;
-        headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, stored.Topic).ToString()));
+        headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, Topic).ToString()));
         return new(entry.Key, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
     }
 
-    private sealed record Parcel(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record)
-    {
-        public int PartitionIn(ExchangeState.StoredShipment shipment) =>
-            Message.Key is { } key ? Partitioner.ForKey(key.Span, shipment.PartitionCount)
-            : Message.IsCopy ? (int)(Message.Offset % shipment.PartitionCount)
-            : shipment.KeylessPartition;
-    }
+    /// <summary>A message of the outbox, with the record that its target gets.</summary>
+    private sealed record Delivery(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record);
 }

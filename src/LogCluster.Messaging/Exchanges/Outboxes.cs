@@ -10,28 +10,22 @@ namespace LogCluster.Messaging.Exchanges;
 internal sealed class Outboxes : IOutboxes
 {
     private readonly ExchangeContext _exchange;
+    private readonly ExchangeServices _services;
     private readonly SortedDictionary<string, Outbox> _byTopic = new(StringComparer.Ordinal);
 
-    private readonly ExchangeServices _services;
-    private readonly Action _wake;
-
-    public Task<T> WakeAfter<T>(Task<T> task)
-    {
-        task.GetAwaiter().OnCompleted(_wake);
-        return task;
-    }
-
-    public Outboxes(ExchangeContext exchange, ExchangeServices services, Action wake)
+    public Outboxes(ExchangeContext exchange, TurnSteps steps, ExchangeServices services)
     {
         _exchange = exchange;
         _services = services;
-        _wake = wake;
+        Steps = steps;
         foreach (var stored in exchange.State.Outboxes)
             _byTopic[stored.Topic] = new(exchange, this, stored, services);
     }
 
+    public TurnSteps Steps { get; }
+
     /// <summary>The outboxes that hold messages.</summary>
-    public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => outbox.Stored.Count > 0)];
+    public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => !outbox.IsEmpty)];
 
     public void Add(ExchangeMessage message, params ReadOnlySpan<string> topics)
     {

@@ -3,7 +3,6 @@ using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Exchanges;
 
@@ -11,13 +10,16 @@ namespace LogCluster.Messaging.Exchanges;
 /// Feeds one partition of an exchange from the same partition of its <c>exchange.source</c>. The position is committed together with the
 /// messages, so each record is read once. Its headers are no instructions. Not thread-safe.
 /// </summary>
-internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatcher, ExchangeServices services, Outboxes outboxes)
+internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatcher, TurnSteps steps, ExchangeServices services)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(200);
 
     private readonly TopicPartition _source = new(exchange.Source!.Topic, exchange.Id.Partition);
     private readonly (long From, long To) _range = exchange.Source.Ranges.ElementAtOrDefault(exchange.Id.Partition);
-    private Task<FetchedBatches>? _fetch;
+    private bool _isFetching;
+
+    /// <summary>The last response, until all its records are routed.</summary>
+    private FetchedBatches? _fetched;
 
     /// <summary>Moves a new exchange to the start of its range.</summary>
     public void Begin() => State.SourcePosition = Math.Max(State.SourcePosition, _range.From);
@@ -34,25 +36,26 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     public bool Advance()
     {
         var position = State.SourcePosition;
-        if (_fetch is { IsCompleted: true })
-        {
-            var isUsedUp = TryRouteAll(_fetch.GetAwaiter().GetResult());
-            _fetch = isUsedUp ? null : _fetch;
-        }
-
+        if (_fetched is not null)
+            _fetched = TryRouteAll(_fetched) ? null : _fetched;
         if (State.SourceId.IsZero)
             State.SourceId = services.Image.FindTopic(_source.Topic)?.Id ?? default;
-        if (LeftCount > 0)
-            _fetch ??= outboxes.WakeAfter(FetchAsync(State.SourceId, State.SourcePosition));
+        if (LeftCount > 0 && _fetched is null && !_isFetching)
+            steps.Watch(FetchAsync(State.SourceId, State.SourcePosition));
         return State.SourcePosition > position;
     }
 
-    private async Task<FetchedBatches> FetchAsync(Uuid topicId, long offset)
+    private async Task FetchAsync(Uuid topicId, long offset)
     {
+        _isFetching = true;
         var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, ExchangeContext.TurnBytes);
         if (fetched.Bytes is null or [])
             await Task.Delay(RetryPause, services.Time);
-        return fetched;
+        steps.Post(() =>
+        {
+            _fetched = fetched;
+            _isFetching = false;
+        });
     }
 
     /// <summary>Routes the fetched records from the current position on. False if the turn is full first.</summary>

@@ -1,140 +1,165 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Routing;
+using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Records;
 
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>
-/// Writes the dead letters of one share partition (KIP-1191), exactly once: it stores a shipment in the state, sends it, and then archives
-/// its records. While the topic is missing or refuses them, the records wait. One call at a time.
+/// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
+/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them, they wait.
 /// </summary>
-/// <param name="pending">The shipment that the last leader may or may not have sent.</param>
-internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.StoredShipment? pending, QueueServices services)
+internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
     private const string HeaderPrefix = "__dlq.errors.";
     private const string EnableKey = "errors.deadletterqueue.group.enable";
     private const int ShipmentBytesMax = 1 << 20;
 
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(2);
-
     private static int LettersPerShipmentMax => Knob.Of(1_000);
 
-    private QueueNotes.StoredShipment? _pending = pending;
-    private ProducerTicket? _next;
+    /// <summary>The dead letters of the current shipment.</summary>
+    private List<QueueNotes.DeadLetter> _letters = [];
 
-    /// <summary>Completes when no record is dying, or the share partition is closed.</summary>
-    public async Task ShipAllAsync()
+    public bool IsClosed => queue.IsClosed;
+
+    public string Topic => queue.Group.Settings.DeadLetterTopic;
+
+    public bool IsEmpty => queue.NextDeadLetters(1) is [];
+
+    public string? WaitReason => queue.WaitReason;
+
+    /// <summary>Ships whenever records have died, until the share partition closes.</summary>
+    public async Task RunAsync()
     {
-        while (!queue.IsClosed)
+        var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
+        for (var seen = 0L; await queue.Deaths.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
         {
-            if (_pending is not null)
-                await SendAsync(_pending);
-            else if (queue.NextLetters(LettersPerShipmentMax) is { Count: > 0 } letters)
-                await PlanAsync(letters, queue.Group.Settings.DeadLetterTopic);
-            else
-                return;
+            seen = queue.Deaths.Current;
+            await shipper.ShipAllAsync();
         }
     }
 
-    private async Task PlanAsync(List<QueueNotes.DeadLetter> letters, string topicName)
+    public async Task<bool> CommitAsync(Action step)
     {
-        if (topicName.Length == 0)
+        await CreateMissingTopicAsync();
+        step();
+        while (!IsClosed)
         {
-            queue.SetPending(null, letters, haveDeadLetters: false);
-            return;
+            if (await queue.StoreAsync() == ErrorCode.None)
+                return true;
         }
-        var (topic, obstacle) = await FindTopicAsync(topicName);
-        if (topic is null)
+        return false;
+    }
+
+    public Shipment? Resume()
+    {
+        if (queue.InFlight is not { } stored)
+            return null;
+        _letters = stored.DeadLetters;
+        var name = services.Image.FindTopic(stored.TopicId)?.Name;
+        var records = Compose(_letters, FindTarget(name ?? "")?.BatchBytesMax ?? 0);
+        return new(stored.TopicId, [new(stored.Partition, [.. records], stored.ProducerId, stored.Sequence)]);
+    }
+
+    public Shipment? Plan()
+    {
+        var letters = queue.NextDeadLetters(LettersPerShipmentMax);
+        var name = Topic;
+        if (name.Length == 0)
         {
-            await WaitAsync($"its dead-letter topic {topicName} {obstacle}");
-            return;
+            Archive(letters, haveDeadLetters: false);
+            return null;
         }
-        var target = new TopicIdPartition(topic.Id, queue.Key.Partition.Partition % topic.Partitions.Count);
-        if (_next?.Target != target)
-            _next = await services.Producer.TryBeginAsync() is { } id ? new(target, id, 0) : null;
-        if (_next is null)
-            return;
-        var (room, count) = (Math.Min(RoomIn(topic), ShipmentBytesMax), 0);
-        foreach (var record in Compose(letters, RoomIn(topic)))
+        var target = FindTarget(name);
+        if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
+        {
+            Wait($"its dead-letter topic {name} {fault}");
+            return null;
+        }
+        var records = new List<OutgoingRecord>();
+        var room = Math.Min(target!.BatchBytesMax, ShipmentBytesMax);
+        foreach (var record in Compose(letters, target.BatchBytesMax))
         {
             room -= record.SizeBytesMax;
-            if (room < 0 && count > 0)
+            if (room < 0 && records.Count > 0)
                 break;
-            count++;
+            records.Add(record);
         }
-        _pending = new()
-        {
-            TopicId = topic.Id,
-            Partition = target.Partition,
-            ProducerId = _next.ProducerId,
-            Sequence = _next.Sequence,
-            DeadLetters = letters[..count],
-        };
-        queue.SetPending(_pending, []);
+        _letters = letters[..records.Count];
+        return new(target.Topic.Id, [new(queue.Key.Partition.Partition % target.Topic.Partitions.Count, records)]);
     }
 
-    private async Task SendAsync(QueueNotes.StoredShipment shipment)
+    public void Store(Shipment? shipment) =>
+        queue.SetInFlight(
+            shipment?.Batches.Single() is { } batch
+                ? new()
+                {
+                    TopicId = shipment.TopicId,
+                    Partition = batch.Partition,
+                    ProducerId = batch.ProducerId,
+                    Sequence = batch.Sequence,
+                    DeadLetters = _letters,
+                }
+                : null
+        );
+
+    public void OnError(OutgoingBatch batch, ErrorCode error)
     {
-        var error = await queue.StoreAsync();
-        if (error != ErrorCode.None)
-            return;
-        var ticket = new ProducerTicket(new(shipment.TopicId, shipment.Partition), shipment.ProducerId, shipment.Sequence);
-        if (services.Image.FindTopic(shipment.TopicId) is not { } topic)
-        {
-            End(null, []);
-            return;
-        }
-        error = await services.Producer.SendAsync(ticket, Compose(shipment.DeadLetters, RoomIn(topic)));
-        if (services.Rules.IsShipped(error))
-        {
-            queue.WaitReason = "";
-            End(ticket.After(shipment.DeadLetters.Count), shipment.DeadLetters);
-        }
-        else if (error.IsRetriable() || error == ErrorCode.InvalidTimestamp)
-        {
-            await queue.PauseAsync(RetryPause);
-        }
-        else
-        {
-            // Without the permission an earlier attempt may still have succeeded, so its ticket stays.
-            if (error != ErrorCode.TopicAuthorizationFailed || topic.Name != queue.Group.Settings.DeadLetterTopic)
-                End(null, []);
-            await WaitAsync($"its dead-letter topic {topic.Name} refuses records with {error}");
-        }
+        if (!error.IsRetriable())
+            Wait($"its dead-letter topic {Topic} refuses records with {error}");
     }
 
-    private void End(ProducerTicket? next, List<QueueNotes.DeadLetter> shipped)
+    /// <summary>The records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
+    public bool TryTakeBack(OutgoingBatch batch)
     {
-        (_pending, _next) = (null, next);
-        queue.SetPending(null, shipped);
+        _letters = [];
+        return true;
     }
 
-    private Task WaitAsync(string reason)
+    public void Complete() => Archive(_letters, haveDeadLetters: true);
+
+    private void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters)
     {
+        if (letters.Count > 0)
+            queue.WaitReason = null;
+        queue.Archive(letters, haveDeadLetters);
+    }
+
+    private void Wait(string reason)
+    {
+        if (queue.WaitReason != Excerpt.Of(reason))
+            queue.Group.OnStuck(queue.Source.TopicPartition, reason);
         queue.WaitReason = Excerpt.Of(reason);
-        queue.Group.OnStuck(queue.Source.TopicPartition, reason);
-        return queue.PauseAsync(StuckPause);
     }
 
-    /// <summary>The broker writes with its own permissions, so a topic has to agree to it.</summary>
-    private async Task<(TopicImage? Topic, string? Obstacle)> FindTopicAsync(string name)
+    private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
+
+    private string? FaultOfName(string name)
     {
         var prefix = services.Config.Text("errors.deadletterqueue.topic.name.prefix") ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
-            return (null, $"does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)");
-        if (name == queue.Source.TopicPartition.Topic)
-            return (null, "is the topic that it reads");
-        if (
-            services.Image.FindTopic(name) is null
-            && services.Config.Flag("errors.deadletterqueue.auto.create.topics.enable")
-            && services.Topics is { } topics
-        )
+            return $"does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)";
+        return name == queue.Source.TopicPartition.Topic ? "is the topic that it reads" : null;
+    }
+
+    /// <summary>The broker writes with its own permissions, so a topic has to agree to it.</summary>
+    private string? FaultOf(DeliveryTarget? target)
+    {
+        if (target is null)
+            return $"does not exist; create it with {EnableKey}=true";
+        var configs = new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(target.Topic.Name)));
+        return configs.Flag(EnableKey) ? null : $"needs {EnableKey}=true";
+    }
+
+    private async Task CreateMissingTopicAsync()
+    {
+        var name = Topic;
+        if (name.Length == 0 || services.Image.FindTopic(name) is not null || FaultOfName(name) is not null)
+            return;
+        if (services.Config.Flag("errors.deadletterqueue.auto.create.topics.enable") && services.Topics is { } topics)
             await topics.TryCreateAsync(
                 new()
                 {
@@ -144,15 +169,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueNotes.StoredSh
                     Configs = [new() { Name = EnableKey, Value = "true" }],
                 }
             );
-        if (services.Image.FindTopic(name) is not { } topic)
-            return (null, $"does not exist; create it with {EnableKey}=true");
-        return ConfigsOf(topic).Flag(EnableKey) ? (topic, null) : (null, $"needs {EnableKey}=true");
     }
-
-    private TopicConfigs ConfigsOf(TopicImage topic) => new(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
-
-    private int RoomIn(TopicImage topic) =>
-        new DeliveryTarget(topic, TopicSettings.From(topic, services.Image, services.Config, services.Self, InstructionReader.For)).BatchBytesMax;
 
     /// <summary>One record for each letter. It only points to its origin if that is gone, too large, or not to be copied.</summary>
     private IEnumerable<OutgoingRecord> Compose(List<QueueNotes.DeadLetter> letters, int bytesMax)

@@ -1,12 +1,10 @@
 using LogCluster.Coordinators.ShareStates;
-using LogCluster.Core;
+using LogCluster.Messaging.Shipping;
 
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>The rules behind the promises of a queue. Only the simulator replaces them, to prove that its checks notice.</summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
 public class QueueRules
-#pragma warning restore CA1852
 {
     public static readonly QueueRules Right = new();
 
@@ -31,9 +29,5 @@ public class QueueRules
     /// <summary>The state does not say when a back-off or a lock began, so a new leader waits for a whole one.</summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 
-    /// <summary>Only the same producer id and sequence let the target recognise dead letters that it has already.</summary>
-    public virtual bool RepeatsPendingShipment => true;
-
-    /// <summary>A record is archived only after its dead letter is committed.</summary>
-    public virtual bool IsShipped(ErrorCode result) => result == ErrorCode.None;
+    public ShippingRules Shipping { get; init; } = ShippingRules.Right;
 }

@@ -40,7 +40,6 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
     private ShareState _written = ShareState.None;
-    private QueueNotes.StoredShipment? _pending;
     private long _writeCount;
     private long _verifyAtMs;
     private bool _mustWrite = true;
@@ -50,8 +49,14 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     public QueueGroup Group => group;
 
-    /// <summary>Why its dead letters wait; empty if they do not.</summary>
-    public string WaitReason { get; set; } = "";
+    /// <summary>Why its dead letters wait; null if they do not.</summary>
+    public string? WaitReason { get; set; }
+
+    /// <summary>The dead letters that may be on their way, sent by this leader or a former one.</summary>
+    public QueueNotes.StoredShipment? InFlight { get; private set; }
+
+    /// <summary>Advances as long as there are dead letters to ship.</summary>
+    public OffsetMonitor Deaths { get; } = new(services.Time);
 
     public Partition Source => partition;
 
@@ -68,23 +73,16 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public async Task RunAsync()
     {
         var error = await LoadAsync();
-        var letters = new DeadLetterWriter(this, _pending, services);
-        var shipping = Task.CompletedTask;
         while (error == ErrorCode.None && !IsClosed && !Use(MustReload))
         {
             var wakes = _wakes.Current;
-            var (change, dueMs, hasArchiving) = Use(window =>
-                (NextChange(window), window.NextDueMs, window.Archiving.Count > 0 || _pending is not null)
-            );
+            var change = Use(NextChange);
+            if (Use(window => window.Archiving.Count > 0 || InFlight is not null))
+                Deaths.Advance(Deaths.Current + 1);
             if (change is not null)
                 error = await WriteAsync(change);
-            if (hasArchiving && shipping.IsCompleted && error == ErrorCode.None)
-            {
-                await shipping;
-                shipping = letters.ShipAllAsync();
-            }
-            if (change is null)
-                await _wakes.WaitForAsync(wakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(dueMs - NowMs, 1, TickMs)));
+            else
+                await _wakes.WaitForAsync(wakes + 1, Use(TimeUntilDue));
         }
         if (_window is null)
             await PauseAsync(error == ErrorCode.InvalidRequest ? 10 * RetryPause : RetryPause);
@@ -95,6 +93,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         _stored.Close();
         _wakes.Close();
         Offers.Close();
+        Deaths.Close();
     }
 
     /// <summary>Waits for a time, or until the share partition closes.</summary>
@@ -134,15 +133,17 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
     /// <summary>The first dead records, by offset.</summary>
-    public List<QueueNotes.DeadLetter> NextLetters(int countMax) =>
+    public List<QueueNotes.DeadLetter> NextDeadLetters(int countMax) =>
         Use(window => window.Archiving.Take(countMax).Select(record => record.ToDeadLetter()).ToList())!;
 
-    /// <summary>Sets the shipment that is on its way, and archives the records of the last one, in one write.</summary>
-    public void SetPending(QueueNotes.StoredShipment? pending, List<QueueNotes.DeadLetter> archived, bool haveDeadLetters = true) =>
+    public void SetInFlight(QueueNotes.StoredShipment? shipment) => Change(_ => InFlight = shipment);
+
+    /// <summary>Archives dead records and ends their shipment, in one write.</summary>
+    public void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters) =>
         Change(window =>
         {
-            _pending = pending;
-            archived.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
+            InFlight = null;
+            letters.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
         });
 
     /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
@@ -150,7 +151,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     {
         long needed;
         lock (_lock)
-            needed = _writeCount + (_window?.HasChanges == true || _pending != _written.Notes?.InFlight ? 1 : 0);
+            needed = _writeCount + (_window?.HasChanges == true || InFlight != _written.Notes?.InFlight ? 1 : 0);
         Wake();
         return await _stored.WaitForAsync(needed, StoreTimeout) switch
         {
@@ -197,12 +198,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Ranges = [],
                 Notes = new() { Serial = (state.Notes?.Serial ?? 0) + 1 },
             };
-            _pending =
-                state.Notes?.InFlight is { } pending
-                && !pending.DeadLetters.TrueForAll(letter => IsDone(letter.Offset))
-                && services.Rules.RepeatsPendingShipment
-                    ? pending
-                    : null;
+            if (state.Notes?.InFlight is { } shipment && !shipment.DeadLetters.TrueForAll(letter => IsDone(letter.Offset)))
+                InFlight = shipment;
         }
         return ErrorCode.None;
 
@@ -219,13 +216,13 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = Fill(window, window.HasStoredAhead ? int.MaxValue : 1);
         var last = _written.Notes!;
-        var waitReason = window.Archiving.Count > 0 ? WaitReason : "";
+        var waitReason = window.Archiving.Count > 0 ? WaitReason ?? "" : "";
         var isSame =
             !_mustWrite
             && !window.HasChanges
             && last.Obstacle == waitReason
             && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
-                == (window.AcquiredCount, window.WaitingCount, window.DeadCount, _pending);
+                == (window.AcquiredCount, window.WaitingCount, window.DeadCount, InFlight);
         if (isSame && NowMs < _verifyAtMs)
             return null;
         Invariant.Check(_stored.Current == _writeCount);
@@ -243,7 +240,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Acquired = window.AcquiredCount,
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
-                InFlight = _pending,
+                InFlight = InFlight,
                 Obstacle = waitReason,
             },
         };
@@ -286,6 +283,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     /// <summary>An outdated window is loaded again, but only when its locks have ended, because they are not stored.</summary>
     private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { AcquiredCount: 0, HasChanges: false };
+
+    private TimeSpan TimeUntilDue(DeliveryWindow window) => TimeSpan.FromMilliseconds(Math.Clamp(window.NextDueMs - NowMs, 1, TickMs));
 
     private bool CanScan(DeliveryWindow window) => window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
 

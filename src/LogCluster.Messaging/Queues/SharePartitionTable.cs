@@ -42,7 +42,8 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, services), partition, services);
             _byGroup[key.GroupId] = queues ??= [];
             queues[key.Partition] = queue;
-            Run(queue);
+            Run(queue, queue.RunAsync);
+            Run(queue, new DeadLetterWriter(queue, services).RunAsync);
             return queue;
         }
     }
@@ -54,12 +55,13 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         All.ForEach(queue => queue.Close());
     }
 
-    private async void Run(SharePartition queue)
+    /// <summary>A share partition ends with the first of its loops that ends.</summary>
+    private async void Run(SharePartition queue, Func<Task> loop)
     {
         try
         {
             await Task.Yield();
-            await queue.RunAsync();
+            await loop();
         }
         catch (Exception e)
         {

@@ -144,7 +144,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return action == ExchangeAction.Send && message.Cron is not null ? ExchangeAction.Replace : action;
     }
 
-    /// <summary>The bytes by which a duplicate is recognised: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
+    /// <summary>The bytes that duplicates share: the id, and the headers that tell a retry or a redrive from the first attempt.</summary>
     public byte[] IdentityOf(ExchangeMessage message)
     {
         // The last hops only show the way from the producer to this exchange. An earlier one shows that a consumer has had the message.

@@ -20,7 +20,9 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
 
     /// <summary>The topic with its settings in this image; null if it does not exist.</summary>
     public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
-        image.FindTopic(name) is { } topic ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For)) : null;
+        image.FindTopic(name) is { } topic
+            ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
+            : null;
 
     /// <summary>Why the topic would refuse a record, as the end of a sentence about the topic; null if it takes it.</summary>
     public string? RefusalOf(OutgoingRecord record)

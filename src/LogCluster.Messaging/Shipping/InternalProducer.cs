@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
@@ -9,18 +10,14 @@ using LogCluster.Records;
 
 namespace LogCluster.Messaging.Shipping;
 
-/// <summary>
-/// Writes to a topic from inside the cluster, exactly once. The caller gets a ticket, stores it together with the identity of the records,
-/// and then sends. After a fail-over its successor sends as many records with the same ticket, and the target drops them if it has them.
-/// That holds until the target forgets the producer (<c>producer.id.expiration.ms</c>). Thread-safe.
-/// </summary>
+/// <summary>Sends the batches of a shipper to the leaders of their partitions, on this node or on another. Thread-safe.</summary>
 public sealed class InternalProducer(
     PartitionTable partitions,
     LeaderRouter router,
     ProducerIdPool ids,
     NodeReplication replication,
     NodeRuntime runtime
-)
+) : IInternalProducer
 {
     /// <summary>The first version with topic ids, so a new topic of the same name gets nothing.</summary>
     private const short ProduceVersion = 13;
@@ -28,7 +25,8 @@ public sealed class InternalProducer(
     private const int TimeoutMs = 4_000;
     private const int RetryPauseMs = 200;
 
-    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    public MetadataImage Image => replication.Image;
+
     public async Task<long?> TryBeginAsync()
     {
         var id = await ids.TryNextAsync();
@@ -37,28 +35,25 @@ public sealed class InternalProducer(
         return id;
     }
 
-    /// <summary>
-    /// Makes one attempt, and returns the error of a Produce. After a retriable one the outcome is unknown, so the caller must repeat the
-    /// ticket.
-    /// </summary>
-    public async Task<ErrorCode> SendAsync(ProducerTicket ticket, IEnumerable<OutgoingRecord> records)
+    public async Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch)
     {
-        if (!replication.Image.TopicNamesById.TryGetValue(ticket.Target.TopicId, out var topic))
+        if (!Image.TopicNamesById.TryGetValue(topicId, out var topic))
             return ErrorCode.UnknownTopicId;
         using var builder = new RecordBatchBuilder
         {
-            ProducerId = ticket.ProducerId,
+            ProducerId = batch.ProducerId,
             ProducerEpoch = 0,
-            BaseSequence = ticket.Sequence,
+            BaseSequence = batch.Sequence,
         };
         var nowMs = runtime.NowMs;
-        foreach (var record in records)
+        foreach (var record in batch.Records)
             builder.Append(record.TimestampMs ?? nowMs, record.Key, record.Value, record.Headers);
-        var batch = builder.Build().ToArray();
+        var bytes = builder.Build().ToArray();
+        var target = new TopicIdPartition(topicId, batch.Partition);
         return await router.CallAsync(
-            new TopicPartition(topic, ticket.Target.Partition),
-            () => AppendAsync(ticket.Target, batch),
-            leader => ProduceAsync(leader, ticket.Target, batch),
+            new TopicPartition(topic, batch.Partition),
+            () => AppendAsync(target, bytes),
+            leader => ProduceAsync(leader, target, bytes),
             ErrorCode.NotLeaderOrFollower
         );
     }
@@ -86,10 +81,16 @@ public sealed class InternalProducer(
     }
 }
 
-/// <summary>The place of one batch in the sequence of an idempotent producer.</summary>
-public sealed record ProducerTicket(TopicIdPartition Target, long ProducerId, int Sequence)
+/// <summary>The cluster, as a <see cref="Shipper"/> sees it.</summary>
+internal interface IInternalProducer
 {
-    public ProducerTicket After(int recordCount) => this with { Sequence = ProducerSequence.Add(Sequence, recordCount) };
+    MetadataImage Image { get; }
+
+    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    Task<long?> TryBeginAsync();
+
+    /// <summary>Makes one attempt with acks=all, and returns the error of that Produce.</summary>
+    Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch);
 }
 
 /// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>

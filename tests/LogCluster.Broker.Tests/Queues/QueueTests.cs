@@ -88,6 +88,24 @@ public sealed class QueueTests : IDisposable
     }
 
     [Fact]
+    public void A_dead_letter_that_its_topic_refuses_waits_and_then_arrives_once()
+    {
+        _node.Create("dlq.jobs", ("errors.deadletterqueue.group.enable", "true"), ("cleanup.policy", "compact"));
+        Set(("errors.deadletterqueue.topic.name", "dlq.jobs"));
+        Put("x");
+        var a = new Worker(_node);
+        a.Fetch();
+        a.Send(Reject, 0);
+        _node.Wait(5);
+        Assert.Empty(_node.Read("dlq.jobs"));
+        Assert.Single(_node.Broker.Log, entry => entry.EventId == EventIds.QueueStuck);
+        _node.Configure(ConfigResource.TopicType, "dlq.jobs", ("cleanup.policy", "delete"));
+        _node.Wait(5);
+        Assert.Single(_node.Read("dlq.jobs"));
+        Assert.Equal(0, _node.Meters.Read("logcluster.queue.records", "state=waiting"));
+    }
+
+    [Fact]
     public void Expired_records_become_dead_letters_undelivered()
     {
         _node.Configure(

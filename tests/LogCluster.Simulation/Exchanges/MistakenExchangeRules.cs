@@ -1,5 +1,5 @@
-using LogCluster.Core;
 using LogCluster.Messaging.Exchanges;
+using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Exchanges;
 
@@ -13,8 +13,8 @@ public static class MistakenExchangeRules
         ["delivers-aborted-records"] = new DeliversAbortedRecords(),
         ["forgets-ids-early"] = new ForgetsIdsEarly(),
         ["sends-before-the-commit"] = new SendsBeforeTheCommit(),
-        ["forgets-shipments"] = new ForgetsShipments(),
-        ["takes-errors-for-deliveries"] = new TakesErrorsForDeliveries(),
+        ["forgets-shipments"] = new() { Shipping = new MistakenShippingRules.ForgetsSequences() },
+        ["takes-errors-for-deliveries"] = new() { Shipping = new MistakenShippingRules.TakesErrorsForDeliveries() },
         ["retention-takes-pending-messages"] = new RetentionTakesPendingMessages(),
         ["drops-tombstones"] = new DropsTombstones(),
         ["merges-revive-messages"] = new MergesReviveMessages(),
@@ -48,16 +48,6 @@ public static class MistakenExchangeRules
     private sealed class SendsBeforeTheCommit : ExchangeRules
     {
         public override bool WaitsForCommit => false;
-    }
-
-    private sealed class ForgetsShipments : ExchangeRules
-    {
-        public override bool RepeatsShipments => false;
-    }
-
-    private sealed class TakesErrorsForDeliveries : ExchangeRules
-    {
-        public override bool IsShipped(ErrorCode result) => true;
     }
 
     private sealed class RetentionTakesPendingMessages : ExchangeRules

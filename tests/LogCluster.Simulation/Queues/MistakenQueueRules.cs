@@ -1,5 +1,4 @@
 using LogCluster.Coordinators.ShareStates;
-using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Simulation.Queues;
@@ -18,8 +17,8 @@ public static class MistakenQueueRules
         ["archiving-not-stored"] = new ArchivingNotStored(),
         ["keys-overtake"] = new KeysOvertake(),
         ["new-leader-does-not-wait"] = new NewLeaderDoesNotWait(),
-        ["forgets-pending-dead-letters"] = new ForgetsPendingDeadLetters(),
-        ["archives-before-the-dead-letter"] = new ArchivesBeforeTheDeadLetter(),
+        ["forgets-pending-dead-letters"] = new() { Shipping = new MistakenShippingRules.ForgetsSequences() },
+        ["archives-before-the-dead-letter"] = new() { Shipping = new MistakenShippingRules.TakesErrorsForDeliveries() },
     };
 
     public static IEnumerable<string> Names => All.Keys;
@@ -69,15 +68,5 @@ public static class MistakenQueueRules
     private sealed class NewLeaderDoesNotWait : QueueRules
     {
         public override long WaitAfterLoadingMs(long wholeMs) => 0;
-    }
-
-    private sealed class ForgetsPendingDeadLetters : QueueRules
-    {
-        public override bool RepeatsPendingShipment => false;
-    }
-
-    private sealed class ArchivesBeforeTheDeadLetter : QueueRules
-    {
-        public override bool IsShipped(ErrorCode result) => true;
     }
 }

@@ -1,0 +1,55 @@
+using LogCluster.Core;
+
+namespace LogCluster.Messaging.Shipping;
+
+/// <summary>The records that a <see cref="Shipper"/> sends to one topic at a time: at most one batch for each partition.</summary>
+/// <param name="ImageOffset">The metadata has the topic from here on. A node with older metadata must not take it for deleted.</param>
+internal sealed record Shipment(Uuid TopicId, List<OutgoingBatch> Batches, long ImageOffset = 0);
+
+/// <summary>The records of a shipment for one partition. The shipper gives them their place in the sequence of a producer.</summary>
+public sealed record OutgoingBatch(
+    int Partition,
+    List<OutgoingRecord> Records,
+    long ProducerId = OutgoingBatch.NoProducer,
+    int Sequence = 0
+)
+{
+    public const long NoProducer = -1;
+}
+
+/// <summary>
+/// Has records for a <see cref="Shipper"/>, and stores their shipment: an outbox of an exchange, or the dead records of a queue. The
+/// shipper uses the members below <see cref="CommitAsync"/> only inside a step.
+/// </summary>
+internal interface IShipmentSource
+{
+    bool IsClosed { get; }
+
+    /// <summary>Runs a step, and completes when every later leader will know its changes. False if the source has closed first.</summary>
+    Task<bool> CommitAsync(Action step);
+
+    /// <summary>The topic that the records should go to now.</summary>
+    string Topic { get; }
+
+    bool IsEmpty { get; }
+
+    /// <summary>Why the first record waits, for the operator; null while all goes well.</summary>
+    string? WaitReason { get; }
+
+    /// <summary>The shipment that a former leader has stored, with the same record count in each batch; null without one.</summary>
+    Shipment? Resume();
+
+    /// <summary>Chooses the next records. Null if they must wait, or if the source has dealt with some in another way.</summary>
+    Shipment? Plan();
+
+    /// <summary>Replaces the stored shipment. With null its records stay for the next plan.</summary>
+    void Store(Shipment? shipment);
+
+    void OnError(OutgoingBatch batch, ErrorCode error);
+
+    /// <summary>Takes the records of a refused batch out of the shipment; false if there is no other place for them.</summary>
+    bool TryTakeBack(OutgoingBatch batch);
+
+    /// <summary>Removes the stored shipment and its records, which have arrived.</summary>
+    void Complete();
+}

@@ -1,0 +1,18 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Shipping;
+
+namespace LogCluster.Simulation.Queues;
+
+/// <summary>The mistakes that can be planted into the shipper, for queues and for exchanges.</summary>
+internal static class MistakenShippingRules
+{
+    public sealed class ForgetsSequences : ShippingRules
+    {
+        public override bool RepeatsSequences => false;
+    }
+
+    public sealed class TakesErrorsForDeliveries : ShippingRules
+    {
+        public override bool IsDelivered(ErrorCode result) => true;
+    }
+}
