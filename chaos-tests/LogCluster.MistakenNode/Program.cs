@@ -34,7 +34,7 @@ var node = new BrokerNode(
     null
 )
 {
-    Probe = ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.Int("node.id")),
+    Probe = ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
 };
 await node.StartAsync(Environment.CurrentDirectory);
 Console.WriteLine(

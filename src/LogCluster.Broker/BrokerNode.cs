@@ -40,9 +40,7 @@ public sealed class BrokerNode(
 {
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _stuck = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly BrokerMetrics? _metrics = meters is null
-        ? null
-        : new BrokerMetrics(meters, time, config.Int("logcluster.metrics.topics.max"));
+    private readonly BrokerMetrics? _metrics = meters is null ? null : new BrokerMetrics(meters, time, config.MetricsTopicsMax);
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
     // The stages of a start, in the order of their creation. Each uses only those above it. StopAsync has an order of its own.
@@ -220,7 +218,7 @@ public sealed class BrokerNode(
         var runtime = _runtime = CreateRuntime();
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         // The default of a container image is for new directories only.
-        var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.Text("logcluster.cluster.id") : null;
+        var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.ClusterId : null;
         // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces
         // that.
         var discovers =
@@ -230,7 +228,7 @@ public sealed class BrokerNode(
         _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
-        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.Int(CopiedNode.RestoreKey))).RefuseOrRestore();
+        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController)).RefuseOrRestore();
         var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
         replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
         _ = runtime.Loops.RunAsync("failed log directories", () =>
@@ -253,12 +251,7 @@ public sealed class BrokerNode(
         var apis = new KafkaApis(runtime, settings, config, storage.Meta.ClusterId, replicas, quorum, services);
         _controllerServer = StartControllerServer(settings, runtime, apis, quorum);
         quorum.Start(Fail);
-        var stalls = _stalls = new DirectoryStalls(
-            storage.Directories,
-            config.Milliseconds("log.dir.failure.timeout.ms"),
-            time,
-            _logging.Of(LogArea.Storage)
-        );
+        var stalls = _stalls = new DirectoryStalls(storage.Directories, config.LogDirFailureTimeout, time, _logging.Of(LogArea.Storage));
         _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(isStalled => OnDisksWatched(isStalled, stalls, quorum)));
         _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
         if (discovered is not null && settings.MayCreateCluster)
@@ -293,10 +286,8 @@ public sealed class BrokerNode(
         foreach (var domain in Enum.GetValues<FailureDomain>())
             failures.Expect(domain, "");
         var metered = _metrics is null ? disk : new MeteredDisk(disk, _metrics.Flushes);
-        var bounded = new BoundedDisk(metered, Limits.LogFilesMax(config.Int("logcluster.log.open.files.max")));
-        var usable = config.Long("logcluster.disk.reserved.bytes") is > 0 and var reservedBytes
-            ? new ReservedDisk(bounded, reservedBytes)
-            : (IDisk)bounded;
+        var bounded = new BoundedDisk(metered, Limits.LogFilesMax(config.LogOpenFilesMax));
+        var usable = config.DiskReservedBytes is > 0 and var reservedBytes ? new ReservedDisk(bounded, reservedBytes) : (IDisk)bounded;
         return new NodeRuntime(
             usable,
             network.WithReceiveBudget(budgets.FromLeaders),
@@ -316,9 +307,9 @@ public sealed class BrokerNode(
             storage.Meta.ClusterId,
             Uuid.Random(random),
             settings.BrokerEndpoints,
-            config.Text("broker.rack") is { Length: > 0 } rack ? rack : null,
+            config.BrokerRack is { Length: > 0 } rack ? rack : null,
             storage.Directories.PreviousBrokerEpoch ?? CleanShutdownMarker.NoBrokerEpoch,
-            config.Milliseconds("broker.heartbeat.interval.ms")
+            config.BrokerHeartbeatInterval
         );
 
     private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) =>

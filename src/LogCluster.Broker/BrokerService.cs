@@ -98,7 +98,7 @@ internal sealed class BrokerService : IDisposable
     /// </summary>
     public async Task StartAsync(NodeSettings settings, ProcessLimits limits, CancellationToken stop)
     {
-        await _lifecycle.RegisterAsync(_config.Milliseconds("initial.broker.registration.timeout.ms"), stop);
+        await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
         _replicas.SetStraysAside();
         _server.Limits = _server.Limits with
         {
@@ -113,11 +113,11 @@ internal sealed class BrokerService : IDisposable
             () => _replicas.Replication.Quotas.Leader.IsExceeded,
             () => _replicas.Replication.Quotas.Follower.IsExceeded
         );
-        _metrics?.Observe(Groups, _config.Int("logcluster.metrics.groups.max"));
+        _metrics?.Observe(Groups, _config.MetricsGroupsMax);
         _metrics?.Observe(_replicas.Transactions.Coordinator);
         _metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets.All);
         // Before the listeners open: the first fetch of a follower may change an ISR.
-        var timeout = _config.Milliseconds("controller.socket.timeout.ms");
+        var timeout = _config.ControllerSocketTimeout;
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
@@ -185,19 +185,19 @@ internal sealed class BrokerService : IDisposable
     private void SetConnectionsMax(NodeConfig current, ProcessLimits limits)
     {
         var byAddress = new Dictionary<string, int>(StringComparer.Ordinal);
-        foreach (var (host, count) in ConnectionOverrides.TryParse(current.Text(ConnectionOverrides.Key) ?? "") ?? [])
+        foreach (var (host, count) in ConnectionOverrides.TryParse(current.MaxConnectionsPerIpOverrides ?? "") ?? [])
         {
             foreach (var address in _runtime.Network.AddressesOf(host))
                 byAddress[address] = count;
         }
 
-        var configured = current.Int("max.connections");
+        var configured = current.MaxConnections;
         _server.Limits = _server.Limits with
         {
             ConnectionsMax = limits.ConnectionsMax(configured),
             ConnectionsMaxOrigin =
                 limits.ConnectionsMax(configured) < configured ? "the clients' share of the open files" : "max.connections",
-            ConnectionsPerAddressMax = current.Int("max.connections.per.ip"),
+            ConnectionsPerAddressMax = current.MaxConnectionsPerIp,
             ConnectionsMaxByAddress = byAddress,
         };
     }

@@ -90,7 +90,7 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfRecords()
     {
-        var sessions = new FetchSessionCache(config.Int("max.incremental.fetch.session.cache.slots"), runtime.Time, runtime.Random)
+        var sessions = new FetchSessionCache(config.MaxIncrementalFetchSessionCacheSlots, runtime.Time, runtime.Random)
         {
             TargetsMax = runtime.Budgets.Waiting.LimitBytes / BudgetedWait.PartitionBytes,
         };

@@ -34,7 +34,7 @@ internal sealed class NodeServices
     {
         Metadata = metadata;
         Authorizer = authorizer;
-        var timeout = config.Milliseconds("controller.socket.timeout.ms");
+        var timeout = config.ControllerSocketTimeout;
         Controller = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true);
         Topics = new(Controller, metadata, config, settings.MakesItsOwnCluster);
         var groupLog = runtime.Logging.Of(LogArea.Groups);
@@ -49,7 +49,7 @@ internal sealed class NodeServices
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         Produce = new(context, replicas.Transactions.Verifier, replicas.Live);
-        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby), config.Int("fetch.max.bytes"));
+        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby), config.FetchMaxBytes);
         Deletion = new(context);
         ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
     }

@@ -16,7 +16,7 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
     /// <summary>From the properties of a Java client. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
     public static ClientSecurity Of(SecuritySettings settings, TimeProvider time)
     {
-        var name = settings.Text("security.protocol") ?? SecurityProtocol.Plaintext.Name;
+        var name = settings.SecurityProtocol ?? SecurityProtocol.Plaintext.Name;
         var protocol = SecurityProtocol.Find(name)
             ?? throw new InvalidDataException($"security.protocol is {name}; there are {string.Join(", ", SecurityProtocol.All)}.");
         settings.RefuseJavaClasses();

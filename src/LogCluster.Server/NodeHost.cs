@@ -46,7 +46,7 @@ internal static class NodeHost
             using var readiness = Container.ServeReadiness(() => node.ReasonsNotReady, log.Loggers);
             if (http is not null)
                 await http.StartAsync(node);
-            return await RunAsync(node, config, signals, config.Text("logcluster.log.format") == "json", advice);
+            return await RunAsync(node, config, signals, config.LogFormat == "json", advice);
         }
         catch (Exception e) when (e is IOException or InvalidDataException or BrokerConfigurationException)
         {
@@ -122,9 +122,9 @@ internal static class NodeHost
     internal static TcpNetworkOptions NetworkOptions(NodeConfig config) =>
         new()
         {
-            FrameBytesMax = config.Int("socket.request.max.bytes"),
-            Backlog = config.Int("socket.listen.backlog.size"),
-            SendBufferBytes = config.IsGiven("socket.send.buffer.bytes") ? config.Int("socket.send.buffer.bytes") : -1,
-            ReceiveBufferBytes = config.IsGiven("socket.receive.buffer.bytes") ? config.Int("socket.receive.buffer.bytes") : -1,
+            FrameBytesMax = config.SocketRequestMaxBytes,
+            Backlog = config.SocketListenBacklogSize,
+            SendBufferBytes = config.IsGiven("socket.send.buffer.bytes") ? config.SocketSendBufferBytes : -1,
+            ReceiveBufferBytes = config.IsGiven("socket.receive.buffer.bytes") ? config.SocketReceiveBufferBytes : -1,
         };
 }

@@ -55,13 +55,12 @@ internal static class Program
         if (dev is not null)
             dev = dev with
             {
-                HasUsualConsole = dev.SettingsOf(1)
-                    .Contains($"{NodeConsole.ListenerKey}={config.Text(NodeConsole.ListenerKey)}", StringComparer.Ordinal),
+                HasUsualConsole = dev.SettingsOf(1).Contains($"{NodeConsole.ListenerKey}={config.ConsoleListener}", StringComparer.Ordinal),
             };
         if (logging is not null)
         {
             var log = await logging;
-            log.Format = config.Text("logcluster.log.format")!;
+            log.Format = config.LogFormat!;
             EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
             return await NodeHost.RunAsync(Container.Adapt(config, log.Loggers), log, dev?.Advice);
         }
@@ -69,7 +68,7 @@ internal static class Program
         if (dev is not null)
         {
             using var signals = new StopSignals();
-            var layout = dev with { HttpListener = config.Text("logcluster.http.listener") };
+            var layout = dev with { HttpListener = config.HttpListener };
             return await DevCluster.RunAsync(layout, commandLine.ConfigArguments, signals.First, signals.Second);
         }
 

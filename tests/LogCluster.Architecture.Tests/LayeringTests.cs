@@ -16,7 +16,7 @@ public sealed class LayeringTests
         ["Protocol.Generator"] = [],
         ["Rules"] = ["Core"],
         ["Protocol"] = ["Rules", "Protocol.Generator"],
-        ["Metadata"] = ["StateMachines", "Replication", "Storage", "Records", "Core", "Protocol"],
+        ["Metadata"] = ["StateMachines", "Replication", "Storage", "Records", "Core", "Protocol", "Protocol.Generator"],
         ["Coordinators"] = ["Metadata", "StateMachines", "Replication", "Storage", "Records", "Core", "Protocol"],
         ["Networking"] = ["Protocol", "Core"],
         ["Security"] = ["Networking", "Protocol", "Core"],

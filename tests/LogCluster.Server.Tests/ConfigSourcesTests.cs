@@ -21,7 +21,7 @@ public sealed class ConfigSourcesTests : IDisposable
         };
         var config = ConfigSources.Load(_file, environment, ["num.partitions=4"], out var fault);
         Assert.Null(fault);
-        Assert.Equal((4, 30, 2_000_000), (config!.Int("num.partitions"), config.Long("log.retention.ms"), config.Int("log.segment.bytes")));
+        Assert.Equal((4, 30, 2_000_000), (config!.NumPartitions, config.LogRetentionMs, config.LogSegmentBytes));
         Assert.Equal("--set", config.Effective("num.partitions").Origin);
         Assert.Equal("LOGCLUSTER_LOG_RETENTION_MS", config.Effective("log.retention.ms").Origin);
         Assert.Equal($"{_file}:3", config.Effective("log.segment.bytes").Origin);
@@ -33,7 +33,7 @@ public sealed class ConfigSourcesTests : IDisposable
     {
         File.WriteAllText(_file, "num.partitions=2");
         var config = ConfigSources.Load(null, new Hashtable { ["LOGCLUSTER_CONFIG"] = _file }, [], out _);
-        Assert.Equal(2, config!.Int("num.partitions"));
+        Assert.Equal(2, config!.NumPartitions);
     }
 
     [Theory]
@@ -93,7 +93,7 @@ public sealed class ConfigSourcesTests : IDisposable
     public void A_value_may_contain_an_equals_sign()
     {
         var config = ConfigSources.Load(null, new Hashtable(), ["broker.rack = a=b "], out _);
-        Assert.Equal("a=b", config!.Text("broker.rack"));
+        Assert.Equal("a=b", config!.BrokerRack);
     }
 
     [Fact]
@@ -112,7 +112,7 @@ public sealed class ConfigSourcesTests : IDisposable
             [.. providers, "advertised.listeners=OUT://${env:NODE_IP}:31001", $"broker.rack=${{file:{_file}:rack}}-${{other:x}}"],
             out _
         );
-        Assert.Equal(("OUT://10.0.0.7:31001", "a-${other:x}"), (config!.Text("advertised.listeners"), config.Text("broker.rack")));
+        Assert.Equal(("OUT://10.0.0.7:31001", "a-${other:x}"), (config!.Text("advertised.listeners"), config.BrokerRack));
     }
 
     [Theory]

@@ -24,7 +24,7 @@ internal sealed class NodeExchanges : INodePart, IDisposable
             node.Probe.Exchanges
         );
         Led = new(node.Self, node.Partitions, services);
-        services.Metrics = node.Metrics?.Observe(Led, node.Config.Int("logcluster.metrics.topics.max"));
+        services.Metrics = node.Metrics?.Observe(Led, node.Config.MetricsTopicsMax);
     }
 
     public ExchangeTable Led { get; }

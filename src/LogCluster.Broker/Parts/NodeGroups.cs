@@ -25,12 +25,7 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
         (_node, _logger) = (node, node.Runtime.Logging.Of(LogArea.Groups));
         var settings = node.Probe.Groups(GroupSettings.From(node.Config));
         Coordinator = new GroupCoordinator(settings, this, node.Runtime.Time, node.Runtime.OwnRandom());
-        Monitor = new(
-            Coordinator,
-            node.Config.Long("logcluster.diagnosis.window.ms"),
-            node.Config.Int("logcluster.metrics.groups.max"),
-            node.Runtime.Time
-        );
+        Monitor = new(Coordinator, node.Config.DiagnosisWindowMs, node.Config.MetricsGroupsMax, node.Runtime.Time);
         _leadership = new CoordinatorLeadership(Coordinator, this, node.Partitions, node.Probe.CoordinatorLog, node.Runtime.Time);
     }
 

@@ -47,7 +47,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
             node.Probe.Queues
         );
         var queues = new SharePartitionTable(node.Partitions, services);
-        services.Metrics = node.Metrics?.Observe(queues, node.Config.Int("logcluster.metrics.groups.max"));
+        services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
         Parts = new(services, coordinator, queues);
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.StateMachines;
 
@@ -62,7 +63,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
         _records.Clear();
     }
 
-    public GroupConfig ConfigOf(string groupId) => new(groupId, Context.Config, Image);
+    public GroupConfig ConfigOf(string groupId) => Image.ConfigOfGroup(groupId, Context.Config);
 
     public void Resolve<TReply>(DeferredReply<TReply> waiting, TReply reply) => _resolved.Add(waiting.Resolve(reply));
 

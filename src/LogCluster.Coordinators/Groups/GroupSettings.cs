@@ -42,13 +42,13 @@ public sealed record GroupSettings
     public static GroupSettings From(NodeConfig config) =>
         new()
         {
-            SizeMax = config.Int("group.max.size"),
-            SessionTimeoutMinMs = config.Int("group.min.session.timeout.ms"),
-            SessionTimeoutMaxMs = config.Int("group.max.session.timeout.ms"),
-            InitialRebalanceDelayMs = config.Int("group.initial.rebalance.delay.ms"),
-            OffsetMetadataLengthMax = config.Int("offset.metadata.max.bytes"),
-            OffsetsRetentionMs = config.Int("offsets.retention.minutes") * 60_000L,
-            RetentionCheckIntervalMs = config.Long("offsets.retention.check.interval.ms"),
-            CommitTimeout = config.Milliseconds("offsets.commit.timeout.ms"),
+            SizeMax = config.GroupMaxSize,
+            SessionTimeoutMinMs = config.GroupMinSessionTimeoutMs,
+            SessionTimeoutMaxMs = config.GroupMaxSessionTimeoutMs,
+            InitialRebalanceDelayMs = config.GroupInitialRebalanceDelayMs,
+            OffsetMetadataLengthMax = config.OffsetMetadataMaxBytes,
+            OffsetsRetentionMs = config.OffsetsRetentionMinutes * 60_000L,
+            RetentionCheckIntervalMs = config.OffsetsRetentionCheckIntervalMs,
+            CommitTimeout = config.OffsetsCommitTimeout,
         };
 }

@@ -10,7 +10,7 @@ namespace LogCluster.Coordinators.ShareStates;
 /// <summary>The share coordinator of a node (KIP-932): the states in the partitions of <c>__share_group_state</c> that it leads.</summary>
 public sealed class ShareCoordinator(IShareContext context, TimeProvider time) : ICoordinator, IShareStates
 {
-    private readonly TimeSpan _timeout = context.Config.Milliseconds("share.coordinator.write.timeout.ms");
+    private readonly TimeSpan _timeout = context.Config.ShareCoordinatorWriteTimeout;
 
     private readonly CoordinatorShards<ShareStateMachine> _shards = new(context, log => new(
             log,

@@ -17,7 +17,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
     private static int SnapshotBytesPerTurnMax => Knob.Of(256 << 10);
 
     private readonly Dictionary<ShareKey, StoredShareState> _states = [];
-    private readonly int _updatesPerSnapshot = context.Config.Int("share.coordinator.snapshot.update.records.per.snapshot");
+    private readonly int _updatesPerSnapshot = context.Config.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot;
     private HostTimers _timers = null!;
     private long _nextOffset;
 
@@ -126,7 +126,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
     private void ScheduleRound()
     {
         var neededFrom = _states.Values.Select(stored => stored.SnapshotOffset).DefaultIfEmpty(_nextOffset).Min();
-        _timers.Schedule(context.Config.Int("share.coordinator.state.topic.prune.interval.ms"), () =>
+        _timers.Schedule(context.Config.ShareCoordinatorStateTopicPruneIntervalMs, () =>
         {
             var isIdle = _nextOffset - neededFrom <= _states.Count;
             var due = _states.Keys.Where(key => !isIdle || !Exists(key));

@@ -34,10 +34,10 @@ public sealed record TransactionSettings
     public static TransactionSettings From(NodeConfig config) =>
         new()
         {
-            TimeoutMsMax = config.Int("transaction.max.timeout.ms"),
-            IdExpirationMs = config.Int("transactional.id.expiration.ms"),
-            TimeoutCheckIntervalMs = config.Int("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-            ExpiryCheckIntervalMs = config.Int("transaction.remove.expired.transaction.cleanup.interval.ms"),
+            TimeoutMsMax = config.TransactionMaxTimeoutMs,
+            IdExpirationMs = config.TransactionalIdExpirationMs,
+            TimeoutCheckIntervalMs = config.TransactionAbortTimedOutTransactionCleanupIntervalMs,
+            ExpiryCheckIntervalMs = config.TransactionRemoveExpiredTransactionCleanupIntervalMs,
         };
 }
 

@@ -23,7 +23,7 @@ public sealed partial class GroupProtocol(string type, string feature, MetadataC
             );
         return
             feature == FeatureLevels.ShareVersionName
-            || config.List("group.coordinator.rebalance.protocols").Contains(type, StringComparer.OrdinalIgnoreCase)
+            || config.GroupCoordinatorRebalanceProtocols.Contains(type, StringComparer.OrdinalIgnoreCase)
             ? null
             : new(
                 ErrorCode.UnsupportedVersion,

@@ -85,7 +85,7 @@ public sealed class CreateTopicsHandler(TopicCreator topicCreator, MetadataCache
 public sealed class DeleteTopicsHandler(ControllerClient controller, MetadataCache metadata, NodeConfig config)
     : ApiHandler<DeleteTopicsRequest, DeleteTopicsResponse>
 {
-    private readonly bool _isEnabled = config.Flag("delete.topic.enable");
+    private readonly bool _isEnabled = config.DeleteTopicEnable;
 
     protected override Verdict Authorize(DeleteTopicsRequest request, RequestContext context)
     {

@@ -16,7 +16,7 @@ namespace LogCluster.KafkaApi.Topics;
 public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse>
 {
-    private readonly int _partitionsMax = config.Int("max.request.partition.size.limit");
+    private readonly int _partitionsMax = config.MaxRequestPartitionSizeLimit;
 
     protected override Verdict Authorize(DescribeTopicPartitionsRequest request, RequestContext context) => CheckedByHandler;
 

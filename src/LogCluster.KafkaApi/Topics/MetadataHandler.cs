@@ -24,7 +24,7 @@ public sealed class MetadataHandler(
     /// <summary>The first version in which a topic with an unknown id has a null name instead of an empty one.</summary>
     private const short NullNameVersion = 12;
 
-    private readonly bool _autoCreate = config.Flag("auto.create.topics.enable");
+    private readonly bool _autoCreate = config.AutoCreateTopicsEnable;
 
     protected override Verdict Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
 

@@ -92,7 +92,7 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
 
     private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)
     {
-        if (!live.Current.Flag("transaction.partition.verification.enable") && version < AddingVersion)
+        if (!live.Current.TransactionPartitionVerificationEnable && version < AddingVersion)
             return ErrorCode.None;
         if (metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
             return ErrorCode.NotCoordinator;

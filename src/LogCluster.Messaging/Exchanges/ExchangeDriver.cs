@@ -84,7 +84,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         var exchange = await InTurnAsync(Load);
         var reportedAt = services.Time.GetTimestamp();
         var cleanedAt = services.Time.GetTimestamp();
-        var cleanInterval = services.Config.Milliseconds("log.retention.check.interval.ms");
+        var cleanInterval = services.Config.LogRetentionCheckInterval;
         while (IsLeading)
         {
             var wakes = _wakes.Current;

@@ -139,7 +139,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     private string? FaultOfName(string name)
     {
-        var prefix = services.Config.Text("errors.deadletterqueue.topic.name.prefix") ?? "";
+        var prefix = services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
             return $"does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)";
         return name == queue.Source.TopicPartition.Topic ? "is the topic that it reads" : null;
@@ -151,7 +151,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         if (target is null)
             return $"does not exist; create it with {EnableKey}=true";
         var configs = new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(target.Topic.Name)));
-        return configs.Flag(EnableKey) ? null : $"needs {EnableKey}=true";
+        return configs.ErrorsDeadletterqueueGroupEnable ? null : $"needs {EnableKey}=true";
     }
 
     private async Task CreateMissingTopicAsync()
@@ -159,7 +159,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         var name = Topic;
         if (name.Length == 0 || services.Image.FindTopic(name) is not null || FaultOfName(name) is not null)
             return;
-        if (services.Config.Flag("errors.deadletterqueue.auto.create.topics.enable") && services.Topics is { } topics)
+        if (services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable && services.Topics is { } topics)
             await topics.TryCreateAsync(
                 new()
                 {

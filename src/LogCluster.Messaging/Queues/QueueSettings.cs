@@ -39,26 +39,26 @@ public sealed record QueueSettings
 
     public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image)
     {
-        var config = new GroupConfig(groupId, defaults, image);
+        var config = image.ConfigOfGroup(groupId, defaults);
         var hasDeadLetters = image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) >= FeatureLevels.DeadLettersShareVersion;
-        var ttlMs = config.Long("share.record.ttl.ms");
+        var ttlMs = config.ShareRecordTtlMs;
         return new()
         {
-            LockMs = config.Int("share.record.lock.duration.ms"),
-            LocksMax = config.Int("share.partition.max.record.locks"),
-            DeliveryLimit = config.Int("share.delivery.count.limit"),
-            AllowsRenewal = config.Flag("share.renew.acknowledge.enable"),
-            OffsetReset = config.Text("share.auto.offset.reset"),
-            BackoffMs = config.Int("share.retry.backoff.ms"),
-            BackoffMaxMs = config.Int("share.retry.backoff.max.ms"),
-            RecordsPerSecond = config.Int("share.max.records.per.second"),
-            DeadLetterTopic = hasDeadLetters ? config.Text("errors.deadletterqueue.topic.name") : "",
-            CopiesRecords = config.Flag("errors.deadletterqueue.copy.record.enable"),
+            LockMs = config.ShareRecordLockDurationMs,
+            LocksMax = config.SharePartitionMaxRecordLocks,
+            DeliveryLimit = config.ShareDeliveryCountLimit,
+            AllowsRenewal = config.ShareRenewAcknowledgeEnable,
+            OffsetReset = config.ShareAutoOffsetReset,
+            BackoffMs = config.ShareRetryBackoffMs,
+            BackoffMaxMs = config.ShareRetryBackoffMaxMs,
+            RecordsPerSecond = config.ShareMaxRecordsPerSecond,
+            DeadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "",
+            CopiesRecords = config.ErrorsDeadletterqueueCopyRecordEnable,
             Scan = new(
-                config.Text("share.isolation.level") == "read_committed",
-                config.Text("share.ordering") == "key",
+                config.ShareIsolationLevel == "read_committed",
+                config.ShareOrdering == "key",
                 ttlMs > 0 ? ttlMs
-                    : config.Flag("share.record.ttl.header.enable") ? long.MaxValue
+                    : config.ShareRecordTtlHeaderEnable ? long.MaxValue
                     : null
             ),
         };

@@ -18,7 +18,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     public const int OpenEpoch = 0;
     public const int CloseEpoch = -1;
 
-    private readonly int _sessionsMax = config.Current.Int("group.share.max.share.sessions");
+    private readonly int _sessionsMax = config.Current.GroupShareMaxShareSessions;
 
     /// <summary>Held while a session opens or ends. The other requests of a session need no lock: they come one at a time.</summary>
     private readonly Lock _lock = new();

@@ -72,9 +72,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
 
     /// <summary>Returns the reader for a topic that is an exchange, and null for any other topic.</summary>
     public static InstructionReader? For(TopicImage topic, TopicConfigs configs) =>
-        ExchangeSettings.Of(configs) is { } settings
-            ? new(topic.Name, settings, topic.Partitions.Count, configs.Int("max.message.bytes"))
-            : null;
+        ExchangeSettings.Of(configs) is { } settings ? new(topic.Name, settings, topic.Partitions.Count, configs.MaxMessageBytes) : null;
 
     /// <summary>The reader in the settings of a topic; null unless the topic is an exchange.</summary>
     public static InstructionReader? Of(PartitionSettings settings) => settings.Rule as InstructionReader;

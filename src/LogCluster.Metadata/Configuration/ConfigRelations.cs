@@ -62,7 +62,7 @@ public static class ConfigRelations
     {
         string Shown(string key) => $"{key} ({config.Text(key)})";
 
-        if (config.IsGiven("node.id") && config.IsGiven("broker.id") && config.Int("node.id") != config.Int("broker.id"))
+        if (config.IsGiven("node.id") && config.IsGiven("broker.id") && config.NodeId.Value != config.BrokerId)
             yield return $"{Shown("node.id")} and {Shown("broker.id")} must be equal. Remove broker.id.";
         foreach (var (lower, upper) in Orders.Where(order => config.Long(order.Lower) > config.Long(order.Upper)))
             yield return $"{Shown(lower)} must not exceed {Shown(upper)}.";
@@ -74,28 +74,28 @@ public static class ConfigRelations
         }
 
         var topic = new TopicConfigs(config, TopicConfigs.NoOverrides);
-        if (topic.Long("retention.ms") == 0)
+        if (topic.RetentionMs == 0)
             yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records at once. -1 means no limit.";
-        if (topic.Long("segment.ms") < 1)
+        if (topic.SegmentMs < 1)
             yield return $"{Shown("log.roll.ms")} must be at least 1.";
-        if (topic.Long("segment.jitter.ms") < 0)
+        if (topic.SegmentJitterMs < 0)
             yield return $"{Shown("log.roll.jitter.ms")} must not be negative.";
-        if (config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads")) <= DedupeBytesPerThreadMin)
+        if (config.LogCleanerDedupeBufferSize / Math.Max(1, config.LogCleanerThreads) <= DedupeBytesPerThreadMin)
             yield return $"{Shown("log.cleaner.dedupe.buffer.size")} must have more than 1 MiB for each of {Shown("log.cleaner.threads")}.";
-        if (config.Long("queued.max.request.bytes") is > 0 and var queuedBytes && queuedBytes < config.Int("socket.request.max.bytes"))
+        if (config.QueuedMaxRequestBytes is > 0 and var queuedBytes && queuedBytes < config.SocketRequestMaxBytes)
             yield return $"{Shown("socket.request.max.bytes")} must not exceed {Shown("queued.max.request.bytes")}.";
-        if (config.Int("max.connections.per.ip") == 0 && config.List("max.connections.per.ip.overrides").Length == 0)
+        if (config.MaxConnectionsPerIp == 0 && ConfigDefinition.SplitList(config.MaxConnectionsPerIpOverrides ?? "").Length == 0)
             yield return "max.connections.per.ip is 0, so no client could connect. Name exceptions in max.connections.per.ip.overrides.";
-        var idleMs = config.Long("connections.max.idle.ms");
-        if (idleMs >= 0 && idleMs <= config.Int("connection.failed.authentication.delay.ms"))
+        var idleMs = config.ConnectionsMaxIdleMs;
+        if (idleMs >= 0 && idleMs <= config.ConnectionFailedAuthenticationDelayMs)
             yield return $"{Shown("connection.failed.authentication.delay.ms")} must be less than {Shown("connections.max.idle.ms")}.";
-        if (!config.List("group.coordinator.rebalance.protocols").Contains("classic", StringComparer.Ordinal))
+        if (!config.GroupCoordinatorRebalanceProtocols.Contains("classic", StringComparer.Ordinal))
             yield return $"{Shown("group.coordinator.rebalance.protocols")} must include classic.";
         foreach (var key in NeverEmpty.Where(key => config.IsGiven(key) && config.List(key).Length == 0))
             yield return $"{key} must not be empty. Remove it to get the default.";
         foreach (var (key, served) in Assignors.Where(kind => config.List(kind.Key).Any(name => !IsAmong(kind.Served, name))))
             yield return $"{Shown(key)} names a Java class of your own. Use {string.Join(" or ", served)}.";
-        if (GroupConfigs.HasDuplicates(config.List("group.streams.rack.aware.assignment.tags")))
+        if (GroupConfigs.HasDuplicates(config.GroupStreamsRackAwareAssignmentTags))
             yield return $"{Shown("group.streams.rack.aware.assignment.tags")} names a tag twice.";
         foreach (var key in Timers.Where(key => config.Int(key) < 1))
             yield return $"{Shown(key)} leaves the nodes no time to hear from each other.";

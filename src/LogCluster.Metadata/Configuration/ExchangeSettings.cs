@@ -13,39 +13,43 @@ public sealed class ExchangeSettings
     private ExchangeSettings(TopicConfigs topic)
     {
         _topic = topic;
-        Type = Enum.Parse<ExchangeType>(topic.Text(TypeKey)!, ignoreCase: true);
-        Bindings = [.. ConfigDefinition.SplitList(topic.Text("exchange.bindings")!).Select(Binding.Parse)];
-        (DelayMs, DeduplicationWindowMs, IdHeader) = (
-            topic.Long("exchange.delay.ms"),
-            topic.Long("exchange.deduplication.window.ms"),
-            topic.Text("exchange.id.header")!
-        );
-        (AlternateTopic, DeadLetterTopic, CheckTopic) = (
-            Optional("exchange.alternate.topic"),
-            Optional("exchange.deadletter.topic"),
-            Optional("exchange.check.topic")
-        );
-        (CheckIntervalMs, CheckAttempts) = (topic.Int("exchange.check.interval.ms"), topic.Int("exchange.check.attempts"));
+        Type = Enum.Parse<ExchangeType>(topic.ExchangeType!, ignoreCase: true);
+        Bindings = [.. topic.ExchangeBindings.Select(Binding.Parse)];
+        DelayMs = topic.ExchangeDelayMs;
+        DeduplicationWindowMs = topic.ExchangeDeduplicationWindowMs;
+        IdHeader = topic.ExchangeIdHeader!;
+        AlternateTopic = Optional(topic.ExchangeAlternateTopic);
+        DeadLetterTopic = Optional(topic.ExchangeDeadletterTopic);
+        CheckTopic = Optional(topic.ExchangeCheckTopic);
+        CheckIntervalMs = topic.ExchangeCheckIntervalMs;
+        CheckAttempts = topic.ExchangeCheckAttempts;
 
-        string? Optional(string key) => topic.Text(key) is { Length: > 0 } name ? name : null;
+        static string? Optional(string? name) => name is "" ? null : name;
     }
 
     public ExchangeType Type { get; }
 
     public IReadOnlyList<Binding> Bindings { get; }
 
+    /// <summary>The topic for messages that match no binding; null without one.</summary>
     public string? AlternateTopic { get; }
-    public ExchangeSource? Source => ExchangeSource.Parse(_topic.Text(ExchangeSource.Key));
 
+    /// <summary>The topic whose records the exchange reads, besides those that producers send to it; null without one.</summary>
+    public ExchangeSource? Source => ExchangeSource.Parse(_topic.ExchangeSource);
+
+    /// <summary>The topic for messages that cannot be delivered; null without one.</summary>
     public string? DeadLetterTopic { get; }
 
+    /// <summary>The delay of a message whose headers name none.</summary>
     public long DelayMs { get; }
 
-    /// <summary>Of the deduplication; 0 without one.</summary>
+    /// <summary>How long the exchange drops further messages with the same id; 0 turns that off.</summary>
     public long DeduplicationWindowMs { get; }
 
+    /// <summary>The name of the header that has the id of a message.</summary>
     public string IdHeader { get; }
 
+    /// <summary>The topic in which the exchange asks about half messages that stay in doubt; null without one.</summary>
     public string? CheckTopic { get; }
 
     public int CheckIntervalMs { get; }
@@ -53,7 +57,7 @@ public sealed class ExchangeSettings
     public int CheckAttempts { get; }
 
     /// <summary>Null for an ordinary topic.</summary>
-    public static ExchangeSettings? Of(TopicConfigs topic) => topic.Text(TypeKey) is null ? null : new(topic);
+    public static ExchangeSettings? Of(TopicConfigs topic) => topic.ExchangeType is null ? null : new(topic);
 
     /// <summary>The topics into which this setting of a topic lets the cluster write.</summary>
     public static IEnumerable<string> TargetsOf(string key, string? value) =>
@@ -71,7 +75,7 @@ public sealed class ExchangeSettings
     {
         if (_topic.Effective("cleanup.policy").Source == ConfigSource.DynamicTopic && _topic.HasPolicy("compact"))
             return "An exchange cannot be compacted: it would lose messages that have the same key.";
-        if (Source is null && _topic.Text(ExchangeSource.Key) is not "")
+        if (Source is null && _topic.ExchangeSource is not "")
             return $"{ExchangeSource.Key} has the form TOPIC:FROM-TO,FROM-TO, with a range of offsets for each partition.";
         var form = Type switch
         {
@@ -83,7 +87,7 @@ public sealed class ExchangeSettings
                 ) => "TOPIC:name=value&name=value",
             _ => null,
         };
-        return form is null ? null : $"A binding of a {_topic.Text(TypeKey)} exchange has the form {form}.";
+        return form is null ? null : $"A binding of a {_topic.ExchangeType} exchange has the form {form}.";
     }
 }
 

@@ -6,10 +6,10 @@ namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
 /// The effective configuration of one node. For each broker key the first of these counts (KIP-226): the broker's dynamic value, the
-/// dynamic value of all brokers, the static value, the default. Immutable. All values have been validated, so the typed getters do not
-/// fail.
+/// dynamic value of all brokers, the static value, the default. Immutable. All values have been validated, so the getters do not fail. Each
+/// key has a generated property; a getter that takes a key is for keys that the code puts together.
 /// </summary>
-public sealed record NodeConfig
+public sealed partial record NodeConfig
 {
     private static readonly ConfigSource[] LayerOrder =
     [
@@ -55,7 +55,7 @@ public sealed record NodeConfig
     public IEnumerable<KeyValuePair<string, string>> Dynamic => OfAllBrokers.Concat(Own);
 
     /// <summary>Files of Kafka 3 have <c>broker.id</c>, where -1 means none.</summary>
-    public NodeId NodeId => new(!IsGiven("node.id") && Int("broker.id") is >= 0 and var former ? former : Int("node.id"));
+    public NodeId NodeId => new(!IsGiven("node.id") && BrokerId is >= 0 and var former ? former : Int("node.id"));
 
     /// <summary>
     /// Combines values from several sources; later ones win. Values are trimmed, as in Kafka. One of <see cref="ConfigSource.Default"/>
@@ -158,19 +158,25 @@ public sealed record NodeConfig
                 : null,
         };
 
+    /// <summary>Names no values, because some are passwords and others have no value to parse.</summary>
+    public override string ToString() => nameof(NodeConfig);
+
     public string? Text(string key) => Effective(key).Value;
 
-    public bool Flag(string key) => bool.Parse(Required(key));
+    private bool Flag(string key) => bool.Parse(Required(key));
 
     public int Int(string key) => int.Parse(Required(key), CultureInfo.InvariantCulture);
 
     public long Long(string key) => long.Parse(Required(key), CultureInfo.InvariantCulture);
 
-    public TimeSpan Milliseconds(string key) =>
+    private double Double(string key) => double.Parse(Required(key), CultureInfo.InvariantCulture);
+
+    private TimeSpan Milliseconds(string key) =>
         TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
 
-    /// <summary>The same for a timer, which waits for 49 days at most. Operators write the largest number for "never".</summary>
-    public TimeSpan Delay(string key) => TimeSpan.FromMilliseconds(Math.Min(Long(key), uint.MaxValue - 1L));
+    /// <summary>Shortens a setting for a timer, which waits for 49 days at most. Operators write the largest number for "never".</summary>
+    public static TimeSpan ForTimer(TimeSpan delay) =>
+        TimeSpan.FromMilliseconds(Math.Min((long)delay.TotalMilliseconds, uint.MaxValue - 1L));
 
     public string[] List(string key) => ConfigDefinition.SplitList(Text(key) ?? "");
 

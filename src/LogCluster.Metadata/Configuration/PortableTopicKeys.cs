@@ -71,8 +71,7 @@ public static class PortableTopicKeys
             "message.format.version" when !HasBatches(topic.Text(key)!) =>
                 $"{key} must be 0.11.0 or later: LogCluster stores no older format.",
             "message.timestamp.difference.max.ms"
-                when topic.Long(key)
-                    < Math.Max(topic.Long("message.timestamp.before.max.ms"), topic.Long("message.timestamp.after.max.ms")) =>
+                when topic.Long(key) < Math.Max(topic.MessageTimestampBeforeMaxMs, topic.MessageTimestampAfterMaxMs) =>
                 $"{key} has no effect in LogCluster: set message.timestamp.before.max.ms and message.timestamp.after.max.ms to its value.",
             _ => null,
         };

@@ -5,10 +5,8 @@ using LogCluster.Core;
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>The configuration of one topic: its own values, then those of the node, then the defaults. Immutable.</summary>
-public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<string, string> overrides)
+public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<string, string> overrides)
 {
-    private const string InternalSegmentBytes = "internal.segment.bytes";
-
     public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(
         StringComparer.Ordinal
     );
@@ -23,19 +21,18 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 
     public string? Text(string key) => Effective(key).Value;
 
-    public int Int(string key) => int.Parse(Required(key), CultureInfo.InvariantCulture);
+    private int Int(string key) => int.Parse(Required(key), CultureInfo.InvariantCulture);
 
     public long Long(string key) => long.Parse(Required(key), CultureInfo.InvariantCulture);
 
-    public double Double(string key) => double.Parse(Required(key), CultureInfo.InvariantCulture);
+    private double Double(string key) => double.Parse(Required(key), CultureInfo.InvariantCulture);
 
     public bool Flag(string key) => bool.Parse(Required(key));
 
-    public bool HasPolicy(string policy) =>
-        ConfigDefinition.SplitList(Text("cleanup.policy") ?? "").Contains(policy, StringComparer.Ordinal);
+    public bool HasPolicy(string policy) => CleanupPolicy.Contains(policy, StringComparer.Ordinal);
 
     /// <summary>The size at which a segment rolls, in bytes.</summary>
-    public int SegmentBytes => Text(InternalSegmentBytes) is null ? Int("segment.bytes") : Int(InternalSegmentBytes);
+    public int SegmentBytes => Text("internal.segment.bytes") is null ? Int("segment.bytes") : InternalSegmentBytes;
 
     /// <summary>The effective value, in the unit of the topic key.</summary>
     public ConfigValue Effective(string key)
@@ -88,14 +85,13 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
 
     private string? Contradiction()
     {
-        var (least, most) = (Long("min.compaction.lag.ms"), Long("max.compaction.lag.ms"));
-        if (least > most)
-            return $"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})";
+        if (MinCompactionLagMs > MaxCompactionLagMs)
+            return $"conflict topic config setting min.compaction.lag.ms ({MinCompactionLagMs}) > max.compaction.lag.ms ({MaxCompactionLagMs})";
         if (!overrides.ContainsKey(ExchangeSettings.TypeKey) && overrides.Keys.FirstOrDefault(IsOfExchange) is { } stray)
             return $"{stray} needs an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
         if (ExchangeSettings.Of(this)?.Contradiction() is { } contradiction)
             return contradiction;
-        return Flag("remote.storage.enable")
+        return RemoteStorageEnable
             ? "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
             : overrides.Keys.Select(key => PortableTopicKeys.FaultOf(key, this)).FirstOrDefault(fault => fault is not null);
     }
@@ -113,6 +109,8 @@ public sealed class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<stri
         var count = long.Parse(value, CultureInfo.InvariantCulture);
         return (count < 0 ? -1 : count * (long)unit.TotalMilliseconds).ToString(CultureInfo.InvariantCulture);
     }
+
+    private string[] List(string key) => ConfigDefinition.SplitList(Text(key) ?? "");
 
     private string Required(string key)
     {
@@ -137,9 +135,8 @@ public static class ReplicaThrottle
     internal static bool IsKey(string name) => name is "leader.replication.throttled.replicas" or "follower.replication.throttled.replicas";
 
     /// <summary>The partitions whose replica on this broker is throttled; null for all of them.</summary>
-    public static IReadOnlyList<int>? Of(string? text, NodeId broker)
+    public static IReadOnlyList<int>? Of(string[] parts, NodeId broker)
     {
-        var parts = ConfigDefinition.SplitList(text ?? "");
         return parts is ["*"]
             ? null
             :

@@ -22,7 +22,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
     public void OnLeading(HostTimers timers) =>
         Sessions.Start(
             timers,
-            state.Defaults.Config.Long("broker.session.timeout.ms"),
+            state.Defaults.Config.BrokerSessionTimeoutMs,
             state.Image.Brokers.Values.Where(broker => !broker.IsFenced || state.Index.LeadsAnyPartition(broker.Id)),
             session => OnSessionExpired(session)
         );
@@ -73,7 +73,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
         if (broker.Epoch != epoch)
             return ErrorCode.StaleBrokerEpoch;
         if (!broker.IsFenced && Sessions.Find(id) is { } session && session.Epoch == epoch)
-            Sessions.OnDisconnected(session, state.Defaults.Config.Long("logcluster.broker.disconnect.grace.ms"));
+            Sessions.OnDisconnected(session, state.Defaults.Config.BrokerDisconnectGraceMs);
         return ErrorCode.None;
     }
 

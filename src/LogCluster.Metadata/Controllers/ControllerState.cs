@@ -106,9 +106,9 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
 
     public NodeId Self => Config.NodeId;
 
-    public int PartitionCount => Config.Int("num.partitions");
+    public int PartitionCount => Config.NumPartitions;
 
-    public int ReplicationFactor => Config.Int("default.replication.factor");
+    public int ReplicationFactor => Config.DefaultReplicationFactor;
 
     /// <summary>With the dynamic values that the image has for this node and for all brokers.</summary>
     public ControllerDefaults With(MetadataImage image) =>

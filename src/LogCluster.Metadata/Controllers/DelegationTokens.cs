@@ -32,7 +32,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     private static int RemovalsPerTurnMax => Knob.Of(1_000);
 
     /// <summary>Null where tokens are disabled.</summary>
-    public static string? SecretKeyOf(NodeConfig config) => config.Text("delegation.token.secret.key") is { Length: > 0 } key ? key : null;
+    public static string? SecretKeyOf(NodeConfig config) => config.DelegationTokenSecretKey is { Length: > 0 } key ? key : null;
 
     public static Principal OwnerOf(CreateDelegationTokenRequest request, Principal requester) =>
         request.OwnerPrincipalName is { Length: > 0 } name ? new(request.OwnerPrincipalType ?? "", name) : requester;
@@ -53,7 +53,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             Renewers = request.Renewers.ConvertAll(renewer => $"{new Principal(renewer.PrincipalType, renewer.PrincipalName)}"),
             IssueTimestamp = nowMs,
             MaxTimestamp = maxMs,
-            ExpirationTimestamp = Math.Min(maxMs, After(config.Long("delegation.token.expiry.time.ms"))),
+            ExpirationTimestamp = Math.Min(maxMs, After(config.DelegationTokenExpiryTimeMs)),
         };
         if (
             token.Owner.Length + token.Renewers.Sum(renewer => renewer.Length) > PrincipalsLengthMax
@@ -111,7 +111,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         var config = state.Defaults.Config;
         if (SecretKeyOf(config) is null)
             return;
-        timers.Schedule(isSoon ? 1 : (long)config.Delay("delegation.token.expiry.check.interval.ms").TotalMilliseconds, () =>
+        timers.Schedule(isSoon ? 1 : (long)NodeConfig.ForTimer(config.DelegationTokenExpiryCheckInterval).TotalMilliseconds, () =>
         {
             var removals = new DelegationTokens(state.Image.Credentials, config, timers.NowMs).RemoveExpired();
             ScheduleRemoval(state, timers, isSoon: removals.Count > 0);

@@ -29,7 +29,7 @@ public sealed class InternalTopic
         new("__transaction_state", "transaction.state.log", [(PolicyKey, "compact")], config =>
             [
                 ("compression.type", "uncompressed"),
-                ("min.insync.replicas", config.Text("transaction.state.log.min.isr")!),
+                ("min.insync.replicas", $"{config.TransactionStateLogMinIsr}"),
                 ("unclean.leader.election.enable", "false"),
             ]
         );
@@ -37,7 +37,7 @@ public sealed class InternalTopic
     /// <summary>Kafka's share coordinator deletes old records itself (KIP-932).</summary>
     public static InternalTopic ShareState { get; } =
         new("__share_group_state", "share.coordinator.state.topic", [(PolicyKey, "delete"), ("retention.ms", "-1")], config =>
-            [("compression.type", "producer"), ("min.insync.replicas", config.Text("share.coordinator.state.topic.min.isr")!)]
+            [("compression.type", "producer"), ("min.insync.replicas", $"{config.ShareCoordinatorStateTopicMinIsr}")]
         );
 
     public static IReadOnlyList<InternalTopic> All { get; } = [Offsets, Transactions, ShareState];

@@ -19,7 +19,7 @@ internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
         if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
             return null;
         var config = state.Defaults.Config;
-        var windowMs = 1_000.0 * config.Int("controller.quota.window.num") * config.Int("controller.quota.window.size.seconds");
+        var windowMs = 1_000.0 * config.ControllerQuotaWindowNum * config.ControllerQuotaWindowSizeSeconds;
         var account = _accounts.Open(quota, client.Entity, timers.ElapsedMs);
         account.SetRate(quota.Rate, timers.ElapsedMs);
         return new(account, timers.ElapsedMs + windowMs, client.Retries);

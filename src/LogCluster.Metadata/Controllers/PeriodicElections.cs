@@ -20,8 +20,8 @@ internal sealed class PeriodicElections(ControllerState state)
 
     public void OnLeading(HostTimers timers)
     {
-        Repeat(timers, config => Math.Min(config.Long("leader.imbalance.check.interval.seconds"), int.MaxValue) * 1_000, TryBalance);
-        Repeat(timers, config => (long)config.Milliseconds("unclean.leader.election.interval.ms").TotalMilliseconds, TryElectLeaderless);
+        Repeat(timers, config => Math.Min(config.LeaderImbalanceCheckIntervalSeconds, int.MaxValue) * 1_000, TryBalance);
+        Repeat(timers, config => (long)config.UncleanLeaderElectionInterval.TotalMilliseconds, TryElectLeaderless);
     }
 
     private void Repeat(HostTimers timers, Func<NodeConfig, long> intervalMs, Func<List<IMetadataRecord>, bool> work)
@@ -41,7 +41,7 @@ internal sealed class PeriodicElections(ControllerState state)
     private bool TryBalance(List<IMetadataRecord> records)
     {
         var view = state.View;
-        if (!view.Config.Flag("auto.leader.rebalance.enable"))
+        if (!view.Config.AutoLeaderRebalanceEnable)
             return true;
         return new PartitionSweep(view, records, ElectionsPerTurnMax).Elect(state.Index.Imbalanced, (_, partition) =>
             partition.InSyncReplicas.Contains(partition.PreferredLeader) ? Election.Preferred : null

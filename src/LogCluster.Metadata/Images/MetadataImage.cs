@@ -68,6 +68,8 @@ public sealed record MetadataImage
     public ImmutableSortedDictionary<string, string> ConfigsOf(ConfigResource resource) =>
         Configs.GetValueOrDefault(resource, TopicConfigs.NoOverrides);
 
+    public GroupConfig ConfigOfGroup(string groupId, NodeConfig node) => new(node, ConfigsOf(new(ConfigResource.GroupType, groupId)));
+
     public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }
 

@@ -52,16 +52,13 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
     public Uuid DefaultDirectoryOf(NodeId broker) =>
         Image.Brokers.TryGetValue(broker, out var registered) ? DirectoryIds.DefaultOf(registered.LogDirectories) : DirectoryIds.Unassigned;
 
-    public bool AllowsUncleanElection(TopicImage topic) => ConfigsOf(topic).Flag("unclean.leader.election.enable");
+    public bool AllowsUncleanElection(TopicImage topic) => ConfigsOf(topic).UncleanLeaderElectionEnable;
 
     public Election ElectionFor(TopicImage topic) => AllowsUncleanElection(topic) ? Election.Unclean : Election.Online;
 
     /// <summary>The number of in-sync replicas that acks=all requires, limited to the number of replicas.</summary>
     public int MinInSyncReplicas(TopicImage topic) =>
-        Math.Min(
-            ConfigsOf(topic).Int("min.insync.replicas"),
-            topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue
-        );
+        Math.Min(ConfigsOf(topic).MinInsyncReplicas, topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue);
 
     private TopicConfigs ConfigsOf(TopicImage topic) => new(Config, Image.ConfigsOf(ConfigResource.Topic(topic.Name)));
 }

@@ -167,12 +167,12 @@ public sealed class NodeAuthentication
 
     internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel) => _listeners[listener]?.GuardOf(channel);
 
-    private TimeSpan RefusalDelay => _settings.Milliseconds("connection.failed.authentication.delay.ms");
+    private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 
     /// <summary>Without an authorizer the pages ask for no login.</summary>
     private string[] UnguardedHttp()
     {
-        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.Text("authorizer.class.name") is not null)
+        if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.AuthorizerClassName is not null)
             return [];
         var address = HttpListenerAddress.Parse(text);
         var requiresCertificate =
@@ -191,7 +191,7 @@ public sealed class NodeAuthentication
         var clientAuth = protocol.HasSasl ? settings.Prefixed(ClientAuthKey) : settings.Text(ClientAuthKey);
         var accounts = new NodeAccounts(
             () => Credentials(),
-            settings.Text("delegation.token.secret.key"),
+            settings.DelegationTokenSecretKey,
             node.ControllerListeners.Contains(listener) ? ToControllers.Sasl : null
         );
         return new(
@@ -200,9 +200,9 @@ public sealed class NodeAuthentication
             _time
         )
         {
-            LoginTimeMax = settings.Milliseconds("logcluster.login.timeout.ms"),
+            LoginTimeMax = settings.LoginTimeout,
             RefusalDelay = RefusalDelay,
-            BeforeLogin = new(settings.Number("sasl.server.max.receive.size"), new MemoryBudget("logins", LoginBytesMax)),
+            BeforeLogin = new(settings.SaslServerMaxReceiveSize, new MemoryBudget("logins", LoginBytesMax)),
             Refused = (remote, reason) => ReportRefusal(name, remote, reason),
         };
     }

@@ -95,7 +95,7 @@ public sealed partial class MetadataQuorum : IDisposable
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
-            FirstUsers = FirstUsers.Parse(config.Text(FirstUsers.Key), FirstUsers.Key),
+            FirstUsers = FirstUsers.Parse(config.InitialScramUsers, FirstUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0
                     ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
@@ -381,13 +381,13 @@ public sealed partial class MetadataQuorum : IDisposable
 internal static class MetadataLogSettings
 {
     public static LogConfig Log(NodeConfig config) =>
-        new() { SegmentBytes = config.Int("metadata.log.segment.bytes"), SegmentMs = config.Long("metadata.log.segment.ms") };
+        new() { SegmentBytes = config.MetadataLogSegmentBytes, SegmentMs = config.MetadataLogSegmentMs };
 
     public static SnapshotOptions Snapshots(NodeConfig config) =>
-        new() { RetentionBytes = config.Long("metadata.max.retention.bytes"), RetentionMs = config.Long("metadata.max.retention.ms") };
+        new() { RetentionBytes = config.MetadataMaxRetentionBytes, RetentionMs = config.MetadataMaxRetentionMs };
 
     public static SnapshotPolicy SnapshotPolicy(NodeConfig config) =>
-        new(config.Long("metadata.log.max.record.bytes.between.snapshots"), config.Long("metadata.log.max.snapshot.interval.ms"));
+        new(config.MetadataLogMaxRecordBytesBetweenSnapshots, config.MetadataLogMaxSnapshotIntervalMs);
 }
 
 /// <summary>The metadata log for a reader that never leads.</summary>

@@ -112,7 +112,7 @@ public sealed class StopCheck(
 
     private IEnumerable<PartitionAtStop> PartitionsOf(TopicImage topic, MetadataImage image, Func<NodeId, bool> stays)
     {
-        var minInSync = new TopicConfigs(live.Current, image.ConfigsOf(ConfigResource.Topic(topic.Name))).Int("min.insync.replicas");
+        var minInSync = new TopicConfigs(live.Current, image.ConfigsOf(ConfigResource.Topic(topic.Name))).MinInsyncReplicas;
         return topic
             .Partitions.Where(partition => partition.Value.Replicas.Contains(self))
             .Select(partition => new PartitionAtStop(

@@ -55,9 +55,9 @@ public sealed class LogLevels
     public static LogLevels From(NodeConfig config)
     {
         var levels = new LogLevels();
-        var isKnown = levels.TrySet(Root, config.Text("logcluster.log.level")!);
+        var isKnown = levels.TrySet(Root, config.LogLevel!);
         Invariant.Check(isKnown);
-        foreach (var entry in config.List("logcluster.log.levels"))
+        foreach (var entry in config.LogLevels)
         {
             var parts = entry.Split(':', StringSplitOptions.TrimEntries);
             if (parts is not [var area, var level] || !Exists(area) || !levels.TrySet(area, level))

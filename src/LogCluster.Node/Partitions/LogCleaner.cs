@@ -1,4 +1,3 @@
-using System.Globalization;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Logging;
@@ -57,7 +56,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     public void Start()
     {
         live.Changed += _ => Wake();
-        if (live.Current.Flag("log.cleaner.enable"))
+        if (live.Current.LogCleanerEnable)
             _running = runtime.Loops.RunAsync("log cleaner", RunAsync);
     }
 
@@ -88,7 +87,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
             if (TakeNext() is var (partition, range))
                 _compactions.Add(TryCompactAsync(partition, range));
             else
-                await PauseAsync(known, live.Current.Long("log.cleaner.backoff.ms"));
+                await PauseAsync(known, live.Current.LogCleanerBackoffMs);
         }
 
         await Task.WhenAll(_compactions);
@@ -103,7 +102,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
                 var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList()
             )
                 _failed.Remove(over);
-            if (_busy.Count >= live.Current.Int("log.cleaner.threads"))
+            if (_busy.Count >= live.Current.LogCleanerThreads)
                 return null;
             if (TakeDue(nowMs) is { } next)
                 return next;
@@ -193,7 +192,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
-        var keysBytesMax = config.Long("log.cleaner.dedupe.buffer.size") / Math.Max(1, config.Int("log.cleaner.threads"));
+        var keysBytesMax = config.LogCleanerDedupeBufferSize / Math.Max(1, config.LogCleanerThreads);
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs)
         {
@@ -227,7 +226,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         {
             _stop.Token.ThrowIfCancellationRequested();
             var known = _wakes.Current;
-            var bytesPerSecond = double.Parse(live.Current.Text("log.cleaner.io.max.bytes.per.second")!, CultureInfo.InvariantCulture);
+            var bytesPerSecond = live.Current.LogCleanerIoMaxBytesPerSecond;
             lock (_lock)
                 bytesPerSecond /= _busy.Count;
             if ((bytes / bytesPerSecond * 1_000) - runtime.Time.GetElapsedTime(startedAt).TotalMilliseconds is not (>= 1 and var aheadMs))

@@ -59,15 +59,12 @@ public sealed partial class LogMaintenance : IDisposable
         _time = runtime.Time;
         _failures = runtime.Failures;
         _logger = runtime.Logging.Of(LogArea.Storage);
-        _initialDelay = config.Milliseconds("log.initial.task.delay.ms");
-        _retentionIntervalMs = (long)config.Milliseconds("log.retention.check.interval.ms").TotalMilliseconds;
+        _initialDelay = config.LogInitialTaskDelay;
+        _retentionIntervalMs = (long)config.LogRetentionCheckInterval.TotalMilliseconds;
         // Recovery points and log start offsets are written together.
-        var intervalMs = Math.Min(
-            config.Int("log.flush.offset.checkpoint.interval.ms"),
-            config.Int("log.flush.start.offset.checkpoint.interval.ms")
-        );
+        var intervalMs = Math.Min(config.LogFlushOffsetCheckpointIntervalMs, config.LogFlushStartOffsetCheckpointIntervalMs);
         _recoveryPoints = new Checkpoint(TimeSpan.FromMilliseconds(intervalMs), _directories.WriteCheckpoints);
-        _highWatermarks = new Checkpoint(config.Milliseconds("replica.high.watermark.checkpoint.interval.ms"), WriteHighWatermarks);
+        _highWatermarks = new Checkpoint(config.ReplicaHighWatermarkCheckpointInterval, WriteHighWatermarks);
     }
 
     private long NowMs => _time.GetUtcNow().ToUnixTimeMilliseconds();

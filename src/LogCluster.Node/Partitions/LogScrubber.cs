@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Replication.InSync;
@@ -27,7 +28,7 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
     /// <summary>Read since the last pause.</summary>
     private int _unpausedBytes;
 
-    private long BytesPerSecond => live.Current.Long("logcluster.scrub.bytes.per.second");
+    private long BytesPerSecond => live.Current.ScrubBytesPerSecond;
 
     public void Start() => _running = runtime.Loops.RunAsync("log scrubber", RunAsync);
 
@@ -43,7 +44,7 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
     {
         try
         {
-            await Task.Delay(live.Current.Delay("log.initial.task.delay.ms"), runtime.Time, _stop.Token);
+            await Task.Delay(NodeConfig.ForTimer(live.Current.LogInitialTaskDelay), runtime.Time, _stop.Token);
             while (true)
             {
                 var startedAt = runtime.Time.GetTimestamp();
@@ -52,8 +53,8 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
                 var first = (int)(runtime.NowMs % Math.Max(1, all.Count));
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
                     await ScrubAsync(partition);
-                do await Task.Delay(ClampDelay(live.Current.Milliseconds("logcluster.scrub.interval.ms")), runtime.Time, _stop.Token);
-                while (runtime.Time.GetElapsedTime(startedAt) < live.Current.Milliseconds("logcluster.scrub.interval.ms"));
+                do await Task.Delay(ClampDelay(live.Current.ScrubInterval), runtime.Time, _stop.Token);
+                while (runtime.Time.GetElapsedTime(startedAt) < live.Current.ScrubInterval);
             }
         }
         catch (OperationCanceledException)

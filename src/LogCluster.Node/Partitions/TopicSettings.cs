@@ -21,46 +21,46 @@ public static class TopicSettings
         {
             SegmentBytes = topic.SegmentBytes,
             // The active segment is not compacted, so it must end before its records have waited too long.
-            SegmentMs = compacts ? Math.Min(topic.Long("segment.ms"), topic.Long("max.compaction.lag.ms")) : topic.Long("segment.ms"),
-            SegmentJitterMs = topic.Long("segment.jitter.ms"),
-            IndexBytesMax = topic.Int("segment.index.bytes"),
-            IndexIntervalBytes = topic.Int("index.interval.bytes"),
-            RetentionMs = topic.Long("retention.ms"),
-            RetentionBytes = topic.Long("retention.bytes"),
+            SegmentMs = compacts ? Math.Min(topic.SegmentMs, topic.MaxCompactionLagMs) : topic.SegmentMs,
+            SegmentJitterMs = topic.SegmentJitterMs,
+            IndexBytesMax = topic.SegmentIndexBytes,
+            IndexIntervalBytes = topic.IndexIntervalBytes,
+            RetentionMs = topic.RetentionMs,
+            RetentionBytes = topic.RetentionBytes,
             DeletesByRetention = exchange is null && topic.HasPolicy("delete"),
             Compacts = compacts,
-            MinCleanableRatio = topic.Double("min.cleanable.dirty.ratio"),
-            MinCompactionLagMs = topic.Long("min.compaction.lag.ms"),
-            MaxCompactionLagMs = topic.Long("max.compaction.lag.ms"),
-            DeleteRetentionMs = topic.Long("delete.retention.ms"),
-            FlushMessages = topic.Long("flush.messages"),
-            FlushMs = topic.Long("flush.ms"),
-            FlushesInGroups = topic.Text("flush.policy") == "group",
-            FileDeleteDelayMs = topic.Long("file.delete.delay.ms"),
-            ProducerIdExpirationMs = node.Int("producer.id.expiration.ms"),
+            MinCleanableRatio = topic.MinCleanableDirtyRatio,
+            MinCompactionLagMs = topic.MinCompactionLagMs,
+            MaxCompactionLagMs = topic.MaxCompactionLagMs,
+            DeleteRetentionMs = topic.DeleteRetentionMs,
+            FlushMessages = topic.FlushMessages,
+            FlushMs = topic.FlushMs,
+            FlushesInGroups = topic.FlushPolicy == "group",
+            FileDeleteDelayMs = topic.FileDeleteDelayMs,
+            ProducerIdExpirationMs = node.ProducerIdExpirationMs,
         };
-        var codec = CodecOf(topic.Text("compression.type"));
+        var codec = CodecOf(topic.CompressionType);
         var validation = new BatchValidationOptions
         {
             Codec = codec,
             CompressionLevel = LevelOf(codec, topic),
             TimestampType =
-                exchange is not null || topic.Text("message.timestamp.type") == "LogAppendTime"
+                exchange is not null || topic.MessageTimestampType == "LogAppendTime"
                     ? TimestampType.LogAppendTime
                     : TimestampType.CreateTime,
-            TimestampBeforeMaxMs = topic.Long("message.timestamp.before.max.ms"),
-            TimestampAfterMaxMs = topic.Long("message.timestamp.after.max.ms"),
-            MessageBytesMax = topic.Int("max.message.bytes"),
-            DecompressedRecordBytesMax = topic.Int("max.decompressed.message.bytes"),
+            TimestampBeforeMaxMs = topic.MessageTimestampBeforeMaxMs,
+            TimestampAfterMaxMs = topic.MessageTimestampAfterMaxMs,
+            MessageBytesMax = topic.MaxMessageBytes,
+            DecompressedRecordBytesMax = topic.MaxDecompressedMessageBytes,
             RequiresKeys = compacts,
         };
-        return new PartitionSettings(log, validation, topic.Int("min.insync.replicas"))
+        return new PartitionSettings(log, validation, topic.MinInsyncReplicas)
         {
             Rule = ruleOf(named, topic),
-            ThrottledAsLeader = ReplicaThrottle.Of(topic.Text("leader.replication.throttled.replicas"), self) is { } led
+            ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)
                 : ThrottledPartitions.All,
-            ThrottledAsFollower = ReplicaThrottle.Of(topic.Text("follower.replication.throttled.replicas"), self) is { } followed
+            ThrottledAsFollower = ReplicaThrottle.Of(topic.FollowerReplicationThrottledReplicas, self) is { } followed
                 ? ThrottledPartitions.Of(followed)
                 : ThrottledPartitions.All,
         };
@@ -81,9 +81,9 @@ public static class TopicSettings
     private static int? LevelOf(CompressionCodec? codec, TopicConfigs topic) =>
         codec switch
         {
-            CompressionCodec.Gzip => topic.Int("compression.gzip.level"),
-            CompressionCodec.Lz4 => topic.Int("compression.lz4.level"),
-            CompressionCodec.Zstd => topic.Int("compression.zstd.level"),
+            CompressionCodec.Gzip => topic.CompressionGzipLevel,
+            CompressionCodec.Lz4 => topic.CompressionLz4Level,
+            CompressionCodec.Zstd => topic.CompressionZstdLevel,
             _ => null,
         };
 }

@@ -29,8 +29,8 @@ public sealed class ClientQuotas : IConnectionRates
         _authorizer = authorizer;
         _metrics = metrics;
         Time = time;
-        var samples = live.Current.Int("quota.window.num");
-        SampleMs = live.Current.Int("quota.window.size.seconds") * 1_000L;
+        var samples = live.Current.QuotaWindowNum;
+        SampleMs = live.Current.QuotaWindowSizeSeconds * 1_000L;
         _accounts = new(() => new(samples, SampleMs), (rate, nowMs) => rate.IsIdle(nowMs));
         _connections = new(samples, SampleMs);
     }
@@ -102,7 +102,7 @@ public sealed class ClientQuotas : IConnectionRates
     {
         var client = new QuotaEntity(Ip: address);
         var ofAddress = Image.IsEmpty ? null : Image.For(client, QuotaKeys.Connections);
-        var ofAll = _live.Current.Int("max.connection.creation.rate");
+        var ofAll = _live.Current.MaxConnectionCreationRate;
         if (ofAddress is null && ofAll == int.MaxValue)
             return default;
         lock (_lock)

@@ -61,7 +61,7 @@ internal sealed class ProducedTransaction
         }
 
         if (found is { Refusal: null, _first.Count: > 0 })
-            found.MustVerify = call.Version >= AddingVersion || config.Current.Flag("transaction.partition.verification.enable");
+            found.MustVerify = call.Version >= AddingVersion || config.Current.TransactionPartitionVerificationEnable;
         return found;
     }
 

@@ -20,7 +20,7 @@ public sealed class RackAwareReplicas(NodeId leader, MetadataCache metadata)
     /// True if consumers should read in their rack. Throws <see cref="BrokerConfigurationException"/> for an unknown selector class.
     /// </summary>
     public static bool IsConfigured(NodeConfig config) =>
-        config.Text(Key) switch
+        config.ReplicaSelectorClass switch
         {
             null or "" or LeaderOnly => false,
             RackAware => true,

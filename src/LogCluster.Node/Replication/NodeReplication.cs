@@ -45,7 +45,7 @@ public sealed class NodeReplication : IDisposable
         _time = runtime.Time;
         _loops = runtime.Loops;
         _logger = runtime.Logging.Of(LogArea.Replication);
-        _lagMax = config.Delay("replica.lag.time.max.ms");
+        _lagMax = NodeConfig.ForTimer(config.ReplicaLagTimeMax);
         _brokers = new ImageBrokers(self);
         _assignments = new DirectoryAssignments(self, _brokers, _time);
         _isrEvents = new IsrEvents(_brokers, _time, _logger);
@@ -92,7 +92,7 @@ public sealed class NodeReplication : IDisposable
     public void Reconfigure(NodeConfig current)
     {
         Quotas.Apply(current);
-        _fetchers.Resize(current.Int("num.replica.fetchers"));
+        _fetchers.Resize(current.NumReplicaFetchers);
     }
 
     /// <summary>The newest image.</summary>

@@ -140,13 +140,13 @@ internal sealed record FetcherSettings(
 {
     public static FetcherSettings From(NodeConfig config) =>
         new(
-            (config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT").ToUpperInvariant(),
-            config.Int("num.replica.fetchers"),
-            config.Int("replica.fetch.min.bytes"),
-            config.Int("replica.fetch.max.bytes"),
-            config.Int("replica.fetch.response.max.bytes"),
-            config.Milliseconds("replica.fetch.wait.max.ms"),
-            config.Milliseconds("replica.fetch.backoff.ms"),
-            config.Milliseconds("replica.socket.timeout.ms")
+            (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
+            config.NumReplicaFetchers,
+            config.ReplicaFetchMinBytes,
+            config.ReplicaFetchMaxBytes,
+            config.ReplicaFetchResponseMaxBytes,
+            config.ReplicaFetchWaitMax,
+            config.ReplicaFetchBackoff,
+            config.ReplicaSocketTimeout
         );
 }

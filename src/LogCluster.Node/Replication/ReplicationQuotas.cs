@@ -16,15 +16,12 @@ public sealed class ReplicationQuotas
 
     public ReplicationQuotas(NodeConfig config, TimeProvider time)
     {
-        var (samples, length) = (
-            config.Int("replication.quota.window.num"),
-            TimeSpan.FromSeconds(config.Int("replication.quota.window.size.seconds"))
-        );
+        var (samples, length) = (config.ReplicationQuotaWindowNum, TimeSpan.FromSeconds(config.ReplicationQuotaWindowSizeSeconds));
         (Leader, Follower) = (new ReplicationQuota(time, samples, length), new ReplicationQuota(time, samples, length));
         Moves = new ReplicationQuota(
             time,
-            config.Int("alter.log.dirs.replication.quota.window.num"),
-            TimeSpan.FromSeconds(config.Int("alter.log.dirs.replication.quota.window.size.seconds"))
+            config.AlterLogDirsReplicationQuotaWindowNum,
+            TimeSpan.FromSeconds(config.AlterLogDirsReplicationQuotaWindowSizeSeconds)
         );
     }
 

@@ -44,9 +44,9 @@ public sealed record NodeBudgets(
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
     {
-        var requestBytes = config.Long("queued.max.request.bytes");
+        var requestBytes = config.QueuedMaxRequestBytes;
         var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes")
-            ? config.Long("logcluster.queued.max.response.bytes")
+            ? config.QueuedMaxResponseBytes
             : Math.Min(ResponseBytesMax, memoryBytes / 8);
         var controllerBytes = Math.Min(ControllerBytesMax, memoryBytes / 16);
         requestBytes = requestBytes > 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
@@ -68,8 +68,8 @@ public sealed record NodeBudgets(
     private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) =>
         new()
         {
-            InFlightMax = config.Int("logcluster.connection.in.flight.requests.max"),
-            IdleMax = config.Long("connections.max.idle.ms") < 0 ? TimeSpan.MaxValue : config.Milliseconds("connections.max.idle.ms"),
+            InFlightMax = config.ConnectionInFlightRequestsMax,
+            IdleMax = config.ConnectionsMaxIdleMs < 0 ? TimeSpan.MaxValue : config.ConnectionsMaxIdle,
             RequestBudget = requests,
             ResponseBudget = responses,
         };

@@ -9,17 +9,17 @@ public static class AuthorizerSettings
     /// <summary>Null without an authorizer. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static AccessPolicy? PolicyOf(NodeConfig config)
     {
-        if (config.Text("authorizer.class.name") is not { Length: > 0 } name)
+        if (config.AuthorizerClassName is not { Length: > 0 } name)
             return null;
         if (name != AccessPolicy.ClassName)
             throw new BrokerConfigurationException(
                 $"authorizer.class.name is {name}, but other authorizers are not supported: use {AccessPolicy.ClassName}."
             );
-        var users = config.Text("super.users") ?? "";
+        var users = config.SuperUsers ?? "";
         return new AccessPolicy(
             AccessPolicy.TryParseUsers(users)
                 ?? throw new BrokerConfigurationException($"super.users is {users}, but needs the form User:alice;User:bob."),
-            config.Flag("allow.everyone.if.no.acl.found")
+            config.AllowEveryoneIfNoAclFound
         );
     }
 }

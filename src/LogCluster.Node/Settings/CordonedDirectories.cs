@@ -32,7 +32,7 @@ public static class CordonedDirectories
     /// <summary>The directories as in <c>log.dirs</c>. Ignores other names: a controller accepts any value for another node.</summary>
     public static IEnumerable<string> Of(NodeConfig config)
     {
-        var named = Trimmed(config.List(Key)).ToList();
+        var named = Trimmed(config.CordonedLogDirs).ToList();
         return LogDirectories(config)
             .Where(directory => named.Contains(directory, StringComparer.Ordinal) || named.Contains(Every, StringComparer.Ordinal));
     }

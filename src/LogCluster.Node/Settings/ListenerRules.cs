@@ -13,7 +13,7 @@ internal static class ListenerRules
     public static SortedDictionary<string, SecurityProtocol> ReadProtocols(NodeConfig config)
     {
         var protocols = new SortedDictionary<string, SecurityProtocol>(StringComparer.Ordinal);
-        foreach (var entry in config.List(MapKey))
+        foreach (var entry in ConfigDefinition.SplitList(config.ListenerSecurityProtocolMap ?? ""))
         {
             if (
                 entry.Split(':', StringSplitOptions.TrimEntries) is not [var name, var value]
@@ -60,7 +60,7 @@ internal static class ListenerRules
         }
 
         var own = node.AllListeners.Select(listener => listener.Name);
-        foreach (var name in config.List("early.start.listeners").Except(own, StringComparer.OrdinalIgnoreCase))
+        foreach (var name in config.EarlyStartListeners.Except(own, StringComparer.OrdinalIgnoreCase))
             yield return $"early.start.listeners names {name}, which is not among the listeners.";
     }
 

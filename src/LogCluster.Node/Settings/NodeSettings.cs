@@ -147,7 +147,7 @@ public sealed record NodeSettings(
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static NodeSettings From(NodeConfig config, string baseDirectory)
     {
-        var roles = config.List("process.roles");
+        var roles = config.ProcessRoles;
         var (isBroker, isController) = (
             roles.Contains("broker", StringComparer.Ordinal),
             roles.Contains("controller", StringComparer.Ordinal)
@@ -157,7 +157,7 @@ public sealed record NodeSettings(
             throw new BrokerConfigurationException("log.dirs must name at least one directory.");
         if (directories.GroupBy(path => path, StringComparer.Ordinal).FirstOrDefault(group => group.Skip(1).Any()) is { } twice)
             throw new BrokerConfigurationException($"log.dirs names {twice.Key} more than once.");
-        var metadata = config.Text("metadata.log.dir") is { Length: > 0 } named ? FullPathOf(named, baseDirectory) : directories[0];
+        var metadata = config.MetadataLogDir is { Length: > 0 } named ? FullPathOf(named, baseDirectory) : directories[0];
         var isApart = !directories.Remove(metadata);
         // A controller has no partitions, so it needs no default directory for them.
         if (!isBroker && !config.IsGiven("log.dirs") && !config.IsGiven("log.dir"))
@@ -186,11 +186,9 @@ public sealed record NodeSettings(
             Protocols = ListenerRules.ReadProtocols(config),
             HostName = config.HostName,
             PortForwarders = config.PortForwarders,
-            InterBrokerListener = (
-                config.Text("inter.broker.listener.name") ?? config.Text("security.inter.broker.protocol") ?? "PLAINTEXT"
-            ).ToUpperInvariant(),
-            JournalBytesMax = config.Long("logcluster.journal.bytes.max"),
-            RecoveryThreads = config.Int("num.recovery.threads.per.data.dir"),
+            InterBrokerListener = (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
+            JournalBytesMax = config.JournalBytesMax,
+            RecoveryThreads = config.NumRecoveryThreadsPerDataDir,
             BaseDirectory = baseDirectory,
         };
         return ListenerRules.FaultOf(settings, config) is { } misfit ? throw new BrokerConfigurationException(misfit) : settings;

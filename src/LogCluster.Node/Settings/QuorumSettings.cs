@@ -29,21 +29,21 @@ public sealed record QuorumSettings(
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static QuorumSettings From(NodeConfig config) =>
         new(
-            [.. config.List("controller.listener.names").Select(name => name.ToUpperInvariant())],
+            [.. config.ControllerListenerNames.Select(name => name.ToUpperInvariant())],
             [.. Given(config, "controller.quorum.voters").Select(ParseVoter)],
             [.. Given(config, "controller.quorum.bootstrap.servers").Select(ParseServer)],
             new RaftOptions
             {
-                ElectionTimeoutMs = config.Int("controller.quorum.election.timeout.ms"),
-                FetchTimeoutMs = config.Int("controller.quorum.fetch.timeout.ms"),
-                ElectionBackoffMaxMs = Math.Max(1, config.Int("controller.quorum.election.backoff.max.ms")),
-                RequestTimeoutMs = config.Int("controller.quorum.request.timeout.ms"),
-                RetryBackoffMs = config.Int("controller.quorum.retry.backoff.ms"),
+                ElectionTimeoutMs = config.ControllerQuorumElectionTimeoutMs,
+                FetchTimeoutMs = config.ControllerQuorumFetchTimeoutMs,
+                ElectionBackoffMaxMs = Math.Max(1, config.ControllerQuorumElectionBackoffMaxMs),
+                RequestTimeoutMs = config.ControllerQuorumRequestTimeoutMs,
+                RetryBackoffMs = config.ControllerQuorumRetryBackoffMs,
             }
         )
         {
-            FetchBytesMax = config.Int("controller.quorum.fetch.max.bytes"),
-            JoinsByItself = config.Flag("controller.quorum.auto.join.enable"),
+            FetchBytesMax = config.ControllerQuorumFetchMaxBytes,
+            JoinsByItself = config.ControllerQuorumAutoJoinEnable,
         };
 
     private static string[] Given(NodeConfig config, string key) => config.IsGiven(key) ? config.List(key) : [];

@@ -25,10 +25,10 @@ internal sealed class OAuthClient
         var options = JaasOptions.Of(settings);
         if (_provider.IsFile)
             return;
-        var id = options.GetValueOrDefault("clientId") ?? settings.Required("sasl.oauthbearer.client.credentials.client.id");
-        var secret = options.GetValueOrDefault("clientSecret") ?? settings.Required("sasl.oauthbearer.client.credentials.client.secret");
+        var id = options.GetValueOrDefault("clientId") ?? settings.OAuthClientCredentialsClientId;
+        var secret = options.GetValueOrDefault("clientSecret") ?? settings.OAuthClientCredentialsClientSecret;
         _credentials = Convert.ToBase64String(Encoding.UTF8.GetBytes($"{id}:{secret}"));
-        if ((options.GetValueOrDefault("scope") ?? settings.Text("sasl.oauthbearer.scope")) is { } scope)
+        if ((options.GetValueOrDefault("scope") ?? settings.OAuthScope) is { } scope)
             _form["scope"] = scope;
     }
 

@@ -19,17 +19,17 @@ public sealed class OAuthServer(SecuritySettings settings, TimeProvider time)
 
     private readonly JsonWebTokenHandler _handler = new();
     private readonly SigningKeys _keys = new(settings, time);
-    private readonly string _subjectClaim = settings.Required("sasl.oauthbearer.sub.claim.name");
+    private readonly string _subjectClaim = settings.OAuthSubClaimName;
     private readonly TokenValidationParameters _rules = new()
     {
-        ValidIssuer = settings.Required("sasl.oauthbearer.expected.issuer"),
+        ValidIssuer = settings.OAuthExpectedIssuer,
         ValidAudiences = settings.List(AudienceKey) is [_, ..] audiences
             ? audiences
             : throw new InvalidDataException($"{AudienceKey} is not set."),
         IgnoreTrailingSlashWhenValidatingAudience = false,
         // With a symmetric algorithm, any reader of the keys could sign.
         ValidAlgorithms = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512"],
-        ClockSkew = TimeSpan.FromSeconds(Math.Max(0, settings.Number("sasl.oauthbearer.clock.skew.seconds"))),
+        ClockSkew = TimeSpan.FromSeconds(Math.Max(0, settings.OAuthClockSkewSeconds)),
     };
 
     public async Task<SaslStep> RespondAsync(string message)

@@ -31,7 +31,7 @@ public sealed class SaslServer
     private SaslOffer Add(string name, SecuritySettings settings, IScramAccounts accounts, TimeProvider time)
     {
         settings.RefuseJavaClasses();
-        var sessionMax = settings.Milliseconds("connections.max.reauth.ms");
+        var sessionMax = settings.ConnectionsMaxReauth;
         switch (name)
         {
             case SaslNames.OAuthBearer:

@@ -18,7 +18,7 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
 
     private readonly Lock _lock = new();
     private readonly IdentityProvider _provider = new(settings, Key);
-    private readonly TimeSpan _ageMax = settings.Milliseconds("sasl.oauthbearer.jwks.endpoint.refresh.ms");
+    private readonly TimeSpan _ageMax = settings.OAuthJwksEndpointRefresh;
     private volatile IList<SecurityKey> _keys = [];
     private Task<string?>? _reading;
     private long _readAt;

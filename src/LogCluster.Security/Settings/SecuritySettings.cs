@@ -40,6 +40,26 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
         "PlainServerCallbackHandler",
     ];
 
+    public string? AuthorizerClassName => Text("authorizer.class.name");
+    public TimeSpan ConnectionFailedAuthenticationDelay => Milliseconds("connection.failed.authentication.delay.ms");
+    public TimeSpan ConnectionsMaxReauth => Milliseconds("connections.max.reauth.ms");
+    public string? DelegationTokenSecretKey => Text("delegation.token.secret.key");
+    public TimeSpan LoginTimeout => Milliseconds("logcluster.login.timeout.ms");
+    public string OAuthClientCredentialsClientId => Required("sasl.oauthbearer.client.credentials.client.id");
+    public string OAuthClientCredentialsClientSecret => Required("sasl.oauthbearer.client.credentials.client.secret");
+    public int OAuthClockSkewSeconds => Number("sasl.oauthbearer.clock.skew.seconds");
+    public string OAuthExpectedIssuer => Required("sasl.oauthbearer.expected.issuer");
+    public TimeSpan OAuthJwksEndpointRefresh => Milliseconds("sasl.oauthbearer.jwks.endpoint.refresh.ms");
+    public string? OAuthScope => Text("sasl.oauthbearer.scope");
+    public string OAuthSubClaimName => Required("sasl.oauthbearer.sub.claim.name");
+    public string RequiredSslKeyPassword => Required("ssl.key.password");
+    public int SaslServerMaxReceiveSize => Number("sasl.server.max.receive.size");
+    public string? SecurityProtocol => Text("security.protocol");
+    public string[] SslCipherSuites => List("ssl.cipher.suites");
+    public string[] SslEnabledProtocols => List("ssl.enabled.protocols");
+    public string? SslEndpointIdentificationAlgorithm => Raw("ssl.endpoint.identification.algorithm");
+    public string? SslKeyPassword => Text("ssl.key.password");
+
     public SecuritySettings OfListener(string name) => new(find, $"listener.name.{name.ToLowerInvariant()}.");
 
     public SecuritySettings OfMechanism(string name) =>
@@ -60,9 +80,9 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
         (Text(key) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>For keys of a node, which has checked them and has defaults.</summary>
-    public int Number(string key) => int.CreateSaturating(long.Parse(Required(key), CultureInfo.InvariantCulture));
+    private int Number(string key) => int.CreateSaturating(long.Parse(Required(key), CultureInfo.InvariantCulture));
 
-    public TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));
+    private TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));
 
     /// <summary>A plug-in may be all that keeps somebody out, so it must not be ignored.</summary>
     public void RefuseJavaClasses()

@@ -110,7 +110,7 @@ internal sealed partial class CertificateStores
         try
         {
             certificates[0] = isEncrypted
-                ? X509Certificate2.CreateFromEncryptedPem(pem, pem, _settings.Required("ssl.key.password"))
+                ? X509Certificate2.CreateFromEncryptedPem(pem, pem, _settings.RequiredSslKeyPassword)
                 : X509Certificate2.CreateFromPem(pem, pem);
             // The TLS of Windows cannot use a key that exists only in memory.
             if (OperatingSystem.IsWindows())
@@ -151,9 +151,7 @@ internal sealed partial class CertificateStores
             store.Load(stream, password.AsSpan());
         if (!withKey || store.Aliases.FirstOrDefault(store.IsKeyEntry) is not { } alias)
             return [.. store.Aliases.Select(name => X509CertificateLoader.LoadCertificate(store.GetCertificate(name).GetEncoded()))];
-        var key = PrivateKeyInfoFactory.CreatePrivateKeyInfo(
-            store.GetKey(alias, (_settings.Text("ssl.key.password") ?? password).AsSpan())
-        );
+        var key = PrivateKeyInfoFactory.CreatePrivateKeyInfo(store.GetKey(alias, (_settings.SslKeyPassword ?? password).AsSpan()));
         var chain = store.GetCertificateChain(alias).Select(link => PemEncoding.WriteString("CERTIFICATE", link.GetEncoded()));
         return OpenPem(string.Concat(chain) + PemEncoding.WriteString("PRIVATE KEY", key.GetEncoded()), withKey);
     }

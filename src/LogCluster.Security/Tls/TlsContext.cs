@@ -31,8 +31,8 @@ public sealed class TlsContext
     {
         OpenSsl.Require();
         (_settings, _time, _readAt) = (settings, time, time.GetTimestamp());
-        _protocols = ProtocolsOf(settings.List("ssl.enabled.protocols"));
-        if (settings.List("ssl.cipher.suites") is [_, ..] suites)
+        _protocols = ProtocolsOf(settings.SslEnabledProtocols);
+        if (settings.SslCipherSuites is [_, ..] suites)
         {
             _ciphers = OperatingSystem.IsLinux()
                 ? new CipherSuitesPolicy(suites.Select(SuiteOf))
@@ -121,7 +121,7 @@ public sealed class TlsContext
         var material = Refresh();
         var check = new PeerCheck(material.Trusted, isOfServer: true)
         {
-            Host = _settings.Raw("ssl.endpoint.identification.algorithm") is "" ? null : host,
+            Host = _settings.SslEndpointIdentificationAlgorithm is "" ? null : host,
         };
         var options = new SslClientAuthenticationOptions
         {

@@ -32,34 +32,34 @@ internal sealed class HttpSide : IAsyncDisposable
 
     /// <summary>Null if HTTP is off.</summary>
     public static HttpSide? Create(NodeConfig config, ConsoleLog log) =>
-        IsSet(config, HttpListenerAddress.Key) || IsSet(config, OtlpExporter.EndpointKey) ? new HttpSide(config, log) : null;
+        IsSet(config.HttpListener) || IsSet(config.OtlpEndpoint) ? new HttpSide(config, log) : null;
 
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if <see cref="StartAsync"/> would.</summary>
     public static void Check(NodeConfig config)
     {
         _ = NodeConsole.AddressOf(config);
-        if (IsSet(config, OtlpExporter.EndpointKey))
+        if (IsSet(config.OtlpEndpoint))
             OtlpExporter.Check(config);
-        if (IsSet(config, HttpListenerAddress.Key))
-            _ = HttpListenerAddress.Parse(config.Text(HttpListenerAddress.Key)!);
+        if (IsSet(config.HttpListener))
+            _ = HttpListenerAddress.Parse(config.HttpListener!);
     }
 
-    private static bool IsSet(NodeConfig config, string key) => config.Text(key) is { Length: > 0 };
+    private static bool IsSet(string? setting) => setting is { Length: > 0 };
 
     /// <summary>Call it before the node starts, so that <c>/health/ready</c> can say why the node is not ready.</summary>
     public async Task StartAsync(BrokerNode node)
     {
-        if (IsSet(_config, OtlpExporter.EndpointKey))
+        if (IsSet(_config.OtlpEndpoint))
             _exporter = new OtlpExporter(
                 Metrics,
                 node.RefreshMetricsAsync,
                 _config,
                 _log.Loggers.CreateLogger(LogLevels.NameOf(LogArea.Node))
             );
-        if (!IsSet(_config, HttpListenerAddress.Key))
+        if (!IsSet(_config.HttpListener))
             return;
         _bridge = new PrometheusBridge(Metrics);
-        var endpoint = NodeLogin.EndpointOf(node.Authentication, HttpListenerAddress.Key, _config.Text(HttpListenerAddress.Key)!);
+        var endpoint = NodeLogin.EndpointOf(node.Authentication, HttpListenerAddress.Key, _config.HttpListener!);
         _server = new(endpoint, new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 0), PageJson.Default, _log.Loggers);
         new HttpPages(node, _bridge, _log.Recent).Map(_server.App);
         await _server.StartAsync();

@@ -17,7 +17,7 @@ internal static partial class NodeConsole
 
     /// <summary>Null without a console. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
-        config.Text(ListenerKey) is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
+        config.ConsoleListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
 
     /// <summary>Null if it is off or has failed. The caller disposes it.</summary>
     public static async Task<ConsoleServer?> StartAsync(BrokerNode node, NodeConfig config)
@@ -30,8 +30,8 @@ internal static partial class NodeConsole
             var access = new NodeConsoleAccess(node, config);
             if (address.Host.Length == 0 && access.Kind == LoginKind.None)
                 address = address with { Host = "127.0.0.1" };
-            var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.Text(ListenerKey)!) with { Address = address };
-            server = new(endpoint, access, [address.Host, .. config.List("logcluster.console.hosts")]);
+            var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.ConsoleListener!) with { Address = address };
+            server = new(endpoint, access, [address.Host, .. config.ConsoleHosts]);
             var bound = (address with { Port = await server.StartAsync() }).ToString();
             var log = node.LogOf(LogArea.Node);
             LogConsoleStarted(log, bound);

@@ -43,7 +43,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         _listeners =
         [
             .. node.Addresses.OrderByDescending(listener =>
-                listener.Name.Equals(config.Text("inter.broker.listener.name"), StringComparison.OrdinalIgnoreCase)
+                listener.Name.Equals(config.InterBrokerListenerName, StringComparison.OrdinalIgnoreCase)
             ),
         ];
     }

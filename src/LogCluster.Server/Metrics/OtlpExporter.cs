@@ -40,7 +40,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     {
         var options = OptionsOf(config);
         (_endpoint, _logger) = (options.Endpoint, logger);
-        var labelled = Math.Max(config.Int("logcluster.metrics.topics.max"), config.Int("logcluster.metrics.groups.max"));
+        var labelled = Math.Max(config.MetricsTopicsMax, config.MetricsGroupsMax);
         var seriesMax = (int)Math.Min(labelled + SpareSeries, MetricFamily.SeriesMax);
         var resource = ResourceBuilder
             .CreateEmpty()
@@ -55,7 +55,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
             )
             .AddReader(new BaseExportingMetricReader(CreateExporter(options)))
             .Build();
-        _timer = new PeriodicTimer(config.Delay("logcluster.otlp.interval.ms"));
+        _timer = new PeriodicTimer(NodeConfig.ForTimer(config.OtlpInterval));
         _running = RunAsync(refresh);
     }
 
@@ -64,7 +64,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
 
     private static OtlpExporterOptions OptionsOf(NodeConfig config)
     {
-        var text = config.Text(EndpointKey);
+        var text = config.OtlpEndpoint;
         if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https"))
             throw new BrokerConfigurationException($"{EndpointKey} is {text}, which is no URL such as http://localhost:4318.");
         // The library would silently take gRPC for a missing or unknown protocol.

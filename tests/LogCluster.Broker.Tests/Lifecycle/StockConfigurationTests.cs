@@ -123,7 +123,7 @@ public sealed class StockConfigurationTests
                     ("controller.listener.names", "CONTROLLER"),
                     ("controller.quorum.voters", voters)
                 );
-        Assert.Equal(delayMs, BrokerNode.Check(config, "/").Int("group.initial.rebalance.delay.ms"));
+        Assert.Equal(delayMs, BrokerNode.Check(config, "/").GroupInitialRebalanceDelayMs);
     }
 
     [Theory]

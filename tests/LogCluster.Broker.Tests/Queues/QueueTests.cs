@@ -1,5 +1,4 @@
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
@@ -345,7 +344,7 @@ public sealed class QueueTests : IDisposable
                 Value = "25",
             }
         );
-        Assert.Equal(10, new GroupConfig("g", NodeConfig.Defaults, image.Build(1)).Int("share.delivery.count.limit"));
+        Assert.Equal(10, image.Build(1).ConfigOfGroup("g", NodeConfig.Defaults).ShareDeliveryCountLimit);
     }
 
     [Fact]

@@ -92,7 +92,7 @@ public sealed class ConfigTests
             .Of(("inter.broker.listener.name", "PLAINTEXT "), ("compression.type", "zstd "))
             .WithDynamic(TopicConfigs.NoOverrides, TopicConfigs.NoOverrides.Add("log.message.timestamp.type", " LogAppendTime"));
         var topic = new TopicConfigs(node, TopicConfigs.NoOverrides.Add("unclean.leader.election.enable", " true"));
-        Assert.Equal("PLAINTEXT", node.Text("inter.broker.listener.name"));
+        Assert.Equal("PLAINTEXT", node.InterBrokerListenerName);
         Assert.Equal(
             ["zstd", "LogAppendTime", "true"],
             ((string[])["compression.type", "message.timestamp.type", "unclean.leader.election.enable"]).Select(topic.Text)
@@ -125,24 +125,24 @@ public sealed class ConfigTests
             ],
             topic.Chain("retention.ms").Select(value => (value.Key, value.Value!, (int)value.Source))
         );
-        Assert.Equal(5, new TopicConfigs(node, TopicConfigs.NoOverrides).Long("retention.ms"));
-        Assert.Equal(1, topic.Long("retention.ms"));
+        Assert.Equal(5, new TopicConfigs(node, TopicConfigs.NoOverrides).RetentionMs);
+        Assert.Equal(1, topic.RetentionMs);
         var plain = new TopicConfigs(NodeConfig.Defaults, TopicConfigs.NoOverrides);
-        Assert.Equal((604_800_000, ConfigSource.Default), (plain.Long("retention.ms"), plain.Effective("retention.ms").Source));
+        Assert.Equal((604_800_000, ConfigSource.Default), (plain.RetentionMs, plain.Effective("retention.ms").Source));
         var unlimited = new TopicConfigs(NodeConfig.Of(("log.retention.hours", "-1")), TopicConfigs.NoOverrides);
-        Assert.Equal(-1, unlimited.Long("retention.ms"));
+        Assert.Equal(-1, unlimited.RetentionMs);
         var inMinutes = new TopicConfigs(
             NodeConfig.Of(("log.retention.minutes", "2"), ("log.retention.hours", "3")),
             TopicConfigs.NoOverrides
         );
-        Assert.Equal(120_000, inMinutes.Long("retention.ms"));
+        Assert.Equal(120_000, inMinutes.RetentionMs);
     }
 
     [Fact]
     public void Later_sources_win()
     {
         var config = NodeConfig.Of(("num.partitions", "2"), ("num.partitions", "3"));
-        Assert.Equal(3, config.Int("num.partitions"));
+        Assert.Equal(3, config.NumPartitions);
         Assert.True(config.IsGiven("num.partitions"));
         Assert.False(config.IsGiven("log.retention.ms"));
     }

@@ -32,7 +32,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
         _tokenExpiry = Time.GetUtcNow().AddSeconds(60);
         var settings = Settings(lines);
         var sasl = settings.Text("sasl.enabled.mechanisms") is "GSSAPI" ? null : new SaslServer(settings, this, Time);
-        var tls = sasl is null ? new TlsServer(new TlsContext(settings, Time), settings, settings.Text("ssl.client.auth")) : null;
+        var tls = sasl is null ? new TlsServer(new TlsContext(settings, Time), settings, settings.SslClientAuth) : null;
         var security = new ListenerSecurity(tls, sasl, Time)
         {
             LoginTimeMax = TimeSpan.FromSeconds(10),

@@ -143,8 +143,7 @@ internal static class ConsumerAssignors
     /// <summary>The names in <c>group.consumer.assignors</c>, which may also list Kafka's classes. Never empty.</summary>
     public static IEnumerable<string> EnabledBy(NodeConfig config) =>
         config
-            .List("group.consumer.assignors")
-            .Select(name =>
+            .GroupConsumerAssignors.Select(name =>
                 name.Contains(RangeAssignor.Name, StringComparison.OrdinalIgnoreCase) ? RangeAssignor.Name : UniformAssignor.Name
             )
             .DefaultIfEmpty(UniformAssignor.Name);

@@ -34,7 +34,7 @@ internal static class ConsumerHeartbeats
         {
             MemberId = member.Id,
             MemberEpoch = member.Epoch,
-            HeartbeatIntervalMs = decision.ConfigOf(group.Id).Int("consumer.heartbeat.interval.ms"),
+            HeartbeatIntervalMs = decision.ConfigOf(group.Id).ConsumerHeartbeatIntervalMs,
         };
         if (
             !member.HasAssignmentOf(before)

@@ -16,7 +16,7 @@ namespace LogCluster.Coordinators.Groups.Consumer;
 internal static class Migrations
 {
     public static MigrationPolicy PolicyOf(NodeConfig config) =>
-        Enum.Parse<MigrationPolicy>(config.Text("group.consumer.migration.policy")!, ignoreCase: true);
+        Enum.Parse<MigrationPolicy>(config.GroupConsumerMigrationPolicy!, ignoreCase: true);
 
     /// <summary>Null if the group can become a consumer group.</summary>
     public static Fault? CheckUpgrade(ClassicGroup group, NodeConfig config) =>
@@ -33,7 +33,7 @@ internal static class Migrations
             return "group.consumer.migration.policy forbids it";
         if (!group.IsConsumerGroup)
             return "its members are not consumers";
-        if (group.Members.Count > config.Int("group.consumer.max.size"))
+        if (group.Members.Count > config.GroupConsumerMaxSize)
             return "it has more members than group.consumer.max.size";
         foreach (var member in group.Members)
         {

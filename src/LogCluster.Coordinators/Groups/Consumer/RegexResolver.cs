@@ -105,8 +105,7 @@ internal sealed class RegexResolver
         public bool IsOutdated(GroupDecisionBuilder decision)
         {
             var isSame = ReferenceEquals(topics, decision.Image.TopicNamesById) && ReferenceEquals(acls, decision.Image.Acls);
-            return decision.Timers.ElapsedMs - atMs
-                >= (isSame ? decision.Context.Config.Int("group.consumer.regex.refresh.interval.ms") : PauseMs);
+            return decision.Timers.ElapsedMs - atMs >= (isSame ? decision.Context.Config.GroupConsumerRegexRefreshIntervalMs : PauseMs);
         }
     }
 }

@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;

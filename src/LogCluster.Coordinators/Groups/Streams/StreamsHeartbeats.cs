@@ -102,7 +102,7 @@ internal static class StreamsHeartbeats
             group.BumpEpoch(new(RebalanceCause.SubscriptionChanged, "its settings for standby tasks changed"), decision);
         group.FollowMetadata(decision);
         if (isFirst)
-            group.DelayTarget(config.Int("streams.initial.rebalance.delay.ms"), decision);
+            group.DelayTarget(config.StreamsInitialRebalanceDelayMs, decision);
         group.UpdateTarget(decision);
     }
 
@@ -118,9 +118,9 @@ internal static class StreamsHeartbeats
         {
             MemberId = member.Id,
             MemberEpoch = member.Epoch,
-            HeartbeatIntervalMs = config.Int("streams.heartbeat.interval.ms"),
-            TaskOffsetIntervalMs = config.Int("streams.task.offset.interval.ms"),
-            AcceptableRecoveryLag = config.Long("streams.acceptable.recovery.lag"),
+            HeartbeatIntervalMs = config.StreamsHeartbeatIntervalMs,
+            TaskOffsetIntervalMs = config.StreamsTaskOffsetIntervalMs,
+            AcceptableRecoveryLag = config.StreamsAcceptableRecoveryLag,
             Status =
             [
                 .. StatusOf(group, member, heartbeat.Version, decision.Image)
