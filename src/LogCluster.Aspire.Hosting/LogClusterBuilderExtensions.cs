@@ -84,7 +84,10 @@ public static class LogClusterBuilderExtensions
         string? name = null
     ) => builder.WithVolume(name ?? VolumeNameGenerator.Generate(builder, "data"), "/var/lib/logcluster");
 
-    /// <summary>In a run, Aspire would resolve both endpoints as the container sees them, but the first one is for the host.</summary>
+    /// <summary>
+    /// Builds the advertised listeners. In a run, Aspire would resolve both endpoints as the container sees them, but the first one is for
+    /// the host.
+    /// </summary>
     private static ReferenceExpression Advertised(LogClusterResource node, DistributedApplicationExecutionContext execution)
     {
         var inside = node.InternalEndpoint.Property(EndpointProperty.HostAndPort);

@@ -72,13 +72,13 @@ public sealed class BrokerNode(
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
-    /// <summary>For the simulator.</summary>
+    /// <summary>Lets the simulator observe this node, and plant defects in it.</summary>
     internal NodeProbe Probe { get; init; } = new();
 
-    /// <summary>For the simulator; null until the log directories are open.</summary>
+    /// <summary>Lets the simulator look at the partitions; null until the log directories are open.</summary>
     internal NodeReplicas? Replicas => _replicas;
 
-    /// <summary>For the simulator; null until the metadata log is open.</summary>
+    /// <summary>Lets tests call the services for clients; null until the metadata log is open.</summary>
     internal NodeServices? Services => _services;
 
     /// <summary>Exists before the start, because HTTP begins earlier.</summary>
@@ -87,7 +87,7 @@ public sealed class BrokerNode(
 
     public NodeId Self { get; private set; }
 
-    /// <summary>Empty until the node has formatted its directories.</summary>
+    /// <summary>The id of the node's cluster; empty until the node has formatted its directories.</summary>
     public string ClusterId => _storage?.Directories.Metadata.Meta?.ClusterId ?? "";
 
     /// <summary>The log directory that holds the metadata log.</summary>
@@ -107,7 +107,9 @@ public sealed class BrokerNode(
     /// </summary>
     public Task StopStuck => _stuck.Task;
 
-    /// <summary>Null until the node has started, and on a node that is no broker.</summary>
+    /// <summary>
+    /// Reports on the groups that this node coordinates. Null until the node has started, and on a node that is no broker.
+    /// </summary>
     public GroupReports? Groups => _isStarted ? _service?.Groups : null;
 
     /// <summary>Why the node should not get work now, a sentence each; empty when it may. From any thread.</summary>
@@ -141,8 +143,8 @@ public sealed class BrokerNode(
     public Task<StopSafety> CheckStopAsync() => _stopCheck?.RunAsync() ?? Task.FromResult(new StopSafety([], []));
 
     /// <summary>
-    /// The same for a node that will stop: waits until it may, but at most for <paramref name="limit"/>. Of several such nodes one may stop
-    /// at a time, unless the others can do without all of them. From any thread.
+    /// Announces that this node will stop, and waits until it may, but at most for <paramref name="limit"/>. Of several such nodes one may
+    /// stop at a time, unless the others can do without all of them. From any thread.
     /// </summary>
     public Task<StopSafety> WaitForStopAsync(TimeSpan limit, CancellationToken aborted) =>
         _stopCheck?.WaitAsync(limit, aborted) ?? CheckStopAsync();
@@ -320,7 +322,9 @@ public sealed class BrokerNode(
             ReservedMax = Limits.ConnectionsShare,
         };
 
-    /// <summary>Null on a node without a controller, or without a listener for others to reach it.</summary>
+    /// <summary>
+    /// Opens the listeners of the controller. Null on a node without a controller, or without a listener for others to reach it.
+    /// </summary>
     private ConnectionServer? StartControllerServer(NodeSettings settings, NodeRuntime runtime, KafkaApis apis, MetadataQuorum quorum)
     {
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
@@ -414,7 +418,7 @@ public sealed class BrokerNode(
             Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
     }
 
-    /// <summary>After a start that failed: leaves the logs as they are, so the next start recovers them.</summary>
+    /// <summary>Cleans up after a start that failed. It leaves the logs as they are, so the next start recovers them.</summary>
     private async Task AbandonAsync()
     {
         _runtime?.Loops.Stop();

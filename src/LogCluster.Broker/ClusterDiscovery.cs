@@ -18,7 +18,7 @@ namespace LogCluster.Broker;
 /// </summary>
 internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings, Authorizer authorizer)
 {
-    /// <summary>Of DescribeCluster: since this version a client can ask for controllers.</summary>
+    /// <summary>The first version of DescribeCluster in which a client can ask for controllers.</summary>
     private const short Version = 1;
 
     private const sbyte ControllersEndpointType = 2;
@@ -184,7 +184,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
 /// <param name="ClusterId">Null if this node creates the cluster and chooses the id.</param>
 internal sealed record DiscoveredCluster(string? ClusterId)
 {
-    /// <summary>This node creates the cluster and is its first voter.</summary>
+    /// <summary>True if this node creates the cluster and is its first voter.</summary>
     public bool IsNew => ClusterId is null;
 }
 

@@ -32,7 +32,10 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     private readonly string _directory = Path.Combine(settings.DataDirectory, MetadataPartition.ToString());
     private readonly KnownAddresses _configured = KnownAddresses.Of(settings);
 
-    /// <summary>Throws <see cref="InvalidDataException"/> or <see cref="IOException"/> with the reason and the way out.</summary>
+    /// <summary>
+    /// Refuses a copy of another node's disk, or restores it under its new addresses. Throws <see cref="InvalidDataException"/> or
+    /// <see cref="IOException"/> with the reason and the way out.
+    /// </summary>
     public void RefuseOrRestore()
     {
         if (settings.Quorum.IsAlone)

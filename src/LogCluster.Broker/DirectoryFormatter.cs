@@ -147,7 +147,8 @@ public static class DirectoryFormatter
     }
 
     /// <summary>
-    /// Null if the directory is to name no voters: on brokers, with voters in the configuration, and on controllers that join later.
+    /// Returns the voters that a new directory names. Null if the directory is to name no voters: on brokers, with voters in the
+    /// configuration, and on controllers that join later.
     /// </summary>
     private static VoterSet? FirstVoters(NodeSettings settings, FormatRequest request, Random random)
     {
@@ -251,8 +252,8 @@ public sealed record FormatRequest(
 internal static class InitialControllers
 {
     /// <summary>
-    /// Each voter gets one endpoint, for <paramref name="listener"/>. Throws <see cref="BrokerConfigurationException"/> with one plain
-    /// sentence.
+    /// Reads a list of voters from the command line. Each voter gets one endpoint, for <paramref name="listener"/>. Throws
+    /// <see cref="BrokerConfigurationException"/> with one plain sentence.
     /// </summary>
     public static VoterSet Parse(string text, string listener)
     {

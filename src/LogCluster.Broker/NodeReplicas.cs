@@ -114,7 +114,7 @@ internal sealed partial class NodeReplicas : IDisposable
             await part.AbortWaitsAsync();
     }
 
-    /// <summary>After this nothing writes to a log. No request may be under way.</summary>
+    /// <summary>Stops replication and all parts, after which nothing writes to a log. No request may be under way.</summary>
     public async Task StopAsync()
     {
         await Replication.StopAsync();

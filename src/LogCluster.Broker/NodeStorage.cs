@@ -64,7 +64,8 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     public bool IsBlank => Directories.All.All(directory => directory.Meta is null && !directory.HasLogs);
 
     /// <summary>
-    /// Throws <see cref="IOException"/> with one plain sentence; then nothing stays open. <see cref="Format"/> comes next.
+    /// Checks, locks and recovers the log directories. Throws <see cref="IOException"/> with one plain sentence; then nothing stays open.
+    /// <see cref="Format"/> comes next.
     /// </summary>
     /// <param name="opening">Called before each log is opened.</param>
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)

@@ -14,7 +14,7 @@ namespace LogCluster.Core;
 /// </summary>
 public static class BytePool
 {
-    /// <summary>Above the usual responses to followers.</summary>
+    /// <summary>The largest array that the pool keeps. The usual responses to followers are smaller.</summary>
     private const int PooledBytesMax = 16 << 20;
 
     /// <summary>Negative as a length, and the start of no valid varint, magic or UTF-8.</summary>
@@ -34,7 +34,7 @@ public static class BytePool
             ArrayPool<byte>.Shared.Return(array);
     }
 
-    /// <summary>For a reader that lends a part of its buffer until its next move: these bytes are no longer valid.</summary>
+    /// <summary>Marks bytes as invalid that a reader has lent until its next move.</summary>
     public static void OnLoanEnded(Span<byte> lent)
     {
         if (PoisonsMemory)

@@ -14,7 +14,7 @@ public static class Excerpt
     public static string OfNames(IReadOnlyCollection<string> names) =>
         $"{string.Join(", ", names.Take(NamesMax))}{(names.Count > NamesMax ? $" and {names.Count - NamesMax} more" : "")}";
 
-    /// <summary>As many whole characters as fit into <paramref name="bytesMax"/> bytes of UTF-8.</summary>
+    /// <summary>Returns as many whole characters as fit into <paramref name="bytesMax"/> bytes of UTF-8.</summary>
     public static string OfBytes(string text, int bytesMax)
     {
         if (Encoding.UTF8.GetByteCount(text) <= bytesMax)

@@ -8,7 +8,7 @@ namespace LogCluster.Http;
 /// </summary>
 internal sealed class HttpConnections(int connectionsMax)
 {
-    /// <summary>In the order of their last activity.</summary>
+    /// <summary>The open connections, in the order of their last activity.</summary>
     private readonly List<(ConnectionContext Connection, bool IsBusy)> _open = [];
 
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)

@@ -18,7 +18,7 @@ public sealed class BrokerClient : IDisposable
     /// <summary>The part of a session after which the next request logs in again (KIP-368).</summary>
     private const double RenewalShare = 0.8;
 
-    /// <summary>For a login before a request that has no timeout.</summary>
+    /// <summary>The timeout of a new login that comes before a request without a timeout.</summary>
     private static readonly TimeSpan RenewalTimeout = TimeSpan.FromSeconds(30);
 
     private readonly Lock _lock = new();
@@ -32,7 +32,7 @@ public sealed class BrokerClient : IDisposable
     private long _sent;
     private IOException? _broken;
 
-    /// <summary>Null while no login is due at any time. Belongs to the turn to send.</summary>
+    /// <summary>The login that has to be repeated, and when. Null while no login is due at any time. Belongs to the turn to send.</summary>
     private (ILogin Login, long StartedAt, TimeSpan RenewAfter)? _session;
 
     /// <summary>Takes ownership of the channel.</summary>
@@ -47,7 +47,7 @@ public sealed class BrokerClient : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
-    /// <summary>Null without TLS.</summary>
+    /// <summary>The certificate of the broker; null without TLS.</summary>
     public PeerCertificate? Certificate => _channel.Certificate;
 
     /// <summary>Completes, but never fails, when the connection has closed for any reason.</summary>
@@ -57,7 +57,8 @@ public sealed class BrokerClient : IDisposable
     public bool IsBroken => Volatile.Read(ref _broken) is not null;
 
     /// <summary>
-    /// Throws <see cref="IOException"/> when the broker cannot be reached within <paramref name="timeout"/>, or the caller gives up.
+    /// Connects to a broker, and logs in. Throws <see cref="IOException"/> when the broker cannot be reached within
+    /// <paramref name="timeout"/>, or the caller gives up.
     /// </summary>
     public static async Task<BrokerClient> ConnectAsync(
         IDialer dialer,

@@ -101,7 +101,7 @@ public sealed partial class Connection : IDisposable
     /// </summary>
     internal Func<PooledBuffer, bool>? MayUseReservation { get; set; }
 
-    /// <summary>Null on a listener without TLS and SASL.</summary>
+    /// <summary>Authenticates the peer; null on a listener without TLS and SASL.</summary>
     internal IConnectionGuard? Guard { get; init; }
 
     /// <summary>Updates the progress of the current frame. Called at intervals, by one thread at a time.</summary>
@@ -376,7 +376,7 @@ public sealed partial class Connection : IDisposable
         }
     }
 
-    /// <summary>After a failed send: waits for the running requests and releases their responses.</summary>
+    /// <summary>Waits for the running requests after a failed send, and releases their responses.</summary>
     private async Task DropResponsesAsync()
     {
         _completed.Close();

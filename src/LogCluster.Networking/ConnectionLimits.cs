@@ -36,7 +36,7 @@ public sealed record ConnectionLimits
     /// <summary><c>max.connections.per.ip.overrides</c>, by numeric address.</summary>
     public IReadOnlyDictionary<string, int> ConnectionsMaxByAddress { get; init; } = ImmutableDictionary<string, int>.Empty;
 
-    /// <summary>Null for no limit. <see cref="NodesListener"/> is exempt.</summary>
+    /// <summary>Limits how fast new connections may come. Null for no limit. <see cref="NodesListener"/> is exempt.</summary>
     public IConnectionRates? Rates { get; init; }
 
     /// <summary><c>max.connections.per.ip</c>.</summary>

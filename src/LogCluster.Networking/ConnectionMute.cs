@@ -9,13 +9,13 @@ public sealed class ConnectionMute(TimeProvider time)
     private readonly Lock _lock = new();
     private long _endTicks;
 
-    /// <summary>Does not read the clock for a connection that was never muted.</summary>
+    /// <summary>The rest of the pause. Does not read the clock for a connection that was never muted.</summary>
     public TimeSpan Left =>
         Volatile.Read(ref _endTicks) is > 0 and var end ? new(Math.Max(0, end - time.GetElapsedTime(0).Ticks)) : TimeSpan.Zero;
 
     public bool IsOn => Left > TimeSpan.Zero;
 
-    /// <summary>To at least this long from now.</summary>
+    /// <summary>Mutes the connection for at least this long from now.</summary>
     public void Extend(TimeSpan duration)
     {
         lock (_lock)

@@ -38,7 +38,10 @@ internal sealed class ConnectionPlaces
         return null;
     }
 
-    /// <summary>False when all reserved places are taken.</summary>
+    /// <summary>
+    /// Gives a connection beyond the limits a reserved place, until it shows whether it is a node's. False when all reserved places are
+    /// taken.
+    /// </summary>
     public bool TryAddOnTrial(Connection connection, string limit, ConnectionLimits limits)
     {
         if (_reserved.Count >= limits.ReservedMax)

@@ -18,7 +18,7 @@ public interface IConnectionGuard
     /// <summary>Runs before the first frame. Throws <see cref="IOException"/> to end the connection.</summary>
     Task OpenAsync();
 
-    /// <summary>Null lets the frame pass. The guard never disposes the frame.</summary>
+    /// <summary>Looks at a frame before the protocol gets it. Null lets the frame pass. The guard never disposes the frame.</summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 }
 

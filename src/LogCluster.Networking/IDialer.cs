@@ -38,7 +38,7 @@ public interface ILoginCalls
 {
     PeerAddress Remote { get; }
 
-    /// <summary>Throws <see cref="IOException"/>.</summary>
+    /// <summary>Sends one request of the login, and returns its response. Throws <see cref="IOException"/>.</summary>
     Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>;

@@ -9,10 +9,12 @@ namespace LogCluster.Networking;
 /// </summary>
 public interface INetwork : IDialer
 {
-    /// <summary>The same network, whose received frames acquire their memory from this budget.</summary>
+    /// <summary>Returns a view of this network whose received frames acquire their memory from this budget.</summary>
     INetwork WithReceiveBudget(MemoryBudget budget);
 
-    /// <summary>The same network for connections to and from controllers, which must not wait while clients keep the node busy.</summary>
+    /// <summary>
+    /// Returns a view of this network for connections to and from controllers, which must not wait while clients keep the node busy.
+    /// </summary>
     INetwork ForControllers() => this;
 
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
@@ -43,7 +45,7 @@ public interface IFrameChannel : IDisposable
 
     PeerAddress Remote { get; }
 
-    /// <summary>Can be read from any thread, and may be slightly outdated.</summary>
+    /// <summary>The progress of the frame that is arriving. It can be read from any thread, and may be slightly outdated.</summary>
     IncomingFrame Incoming { get; }
 
     /// <summary>The sent bytes of all frames. Can be read from any thread.</summary>
@@ -58,7 +60,7 @@ public interface IFrameChannel : IDisposable
     /// <summary>From the next frame on, received frames acquire their memory from this budget.</summary>
     void UseReceiveBudget(MemoryBudget budget);
 
-    /// <summary>Null without TLS, and if the peer has shown none.</summary>
+    /// <summary>The verified certificate of the peer. Null without TLS, and if the peer has shown none.</summary>
     PeerCertificate? Certificate => null;
 
     /// <summary>Limits the next frames, until a call with null. A network that gets its frames whole has no memory to protect.</summary>
@@ -105,6 +107,6 @@ public sealed record PeerCertificate(X500DistinguishedName Subject, DateTimeOffs
 /// <summary>A host (name or numeric address) and a port.</summary>
 public readonly record struct PeerAddress(string Host, int Port)
 {
-    /// <summary>As in Kafka, with IPv6 addresses in brackets.</summary>
+    /// <summary>Returns HOST:PORT as Kafka writes it, with IPv6 addresses in brackets.</summary>
     public override string ToString() => Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
 }

@@ -24,7 +24,8 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     public Action? Broken { get; set; }
 
     /// <summary>
-    /// Throws <see cref="IOException"/> if no response comes within <paramref name="timeout"/>, and then closes the connection.
+    /// Sends a request, and connects first if necessary. Throws <see cref="IOException"/> if no response comes within
+    /// <paramref name="timeout"/>, and then closes the connection.
     /// </summary>
     public async Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
         PeerAddress address,

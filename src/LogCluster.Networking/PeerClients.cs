@@ -12,7 +12,7 @@ public sealed class PeerClients<TKey>(IDialer dialer, string clientId, TimeProvi
     private readonly SortedDictionary<TKey, PeerClient> _clients = [];
     private bool _isDisposed;
 
-    /// <summary>After the disposal, the client fails each request with <see cref="IOException"/>.</summary>
+    /// <summary>Returns the client for a peer. After the disposal, the client fails each request with <see cref="IOException"/>.</summary>
     public PeerClient For(TKey key)
     {
         lock (_lock)

@@ -5,7 +5,7 @@ namespace LogCluster.Protocol;
 /// <summary>The table of APIs. Static and immutable, safe from any thread.</summary>
 public static partial class ApiVersions
 {
-    /// <summary>Null for a key without a schema.</summary>
+    /// <summary>Finds an API by its key; null for a key without a schema.</summary>
     public static ApiInfo? Find(short key) => IndexOf(key) is var index and >= 0 ? All[index] : null;
 
     public static ApiInfo Get(ApiKey key)

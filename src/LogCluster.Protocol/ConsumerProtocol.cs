@@ -8,7 +8,7 @@ public static class ConsumerProtocol
 {
     public const string Type = "consumer";
 
-    /// <summary>Null if the bytes are malformed.</summary>
+    /// <summary>Decodes the subscription of a classic consumer; null if the bytes are malformed.</summary>
     public static ConsumerProtocolSubscription? ReadSubscription(ReadOnlyMemory<byte> metadata)
     {
         var reader = new WireReader(metadata);
@@ -22,7 +22,9 @@ public static class ConsumerProtocol
         return reader.Failed || version < 0 ? null : subscription;
     }
 
-    /// <summary>Null if the bytes are malformed. No bytes at all are an empty assignment.</summary>
+    /// <summary>
+    /// Decodes the assignment of a classic consumer. Null if the bytes are malformed. No bytes at all are an empty assignment.
+    /// </summary>
     public static ConsumerProtocolAssignment? ReadAssignment(ReadOnlyMemory<byte> bytes)
     {
         if (bytes.IsEmpty)

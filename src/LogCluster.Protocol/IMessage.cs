@@ -24,7 +24,10 @@ public interface IMessage<TSelf> : IMessage
     /// <summary>The newest version, even if it is unstable.</summary>
     static abstract short HighestVersion { get; }
 
-    /// <summary>Never throws because of the data. After a fault the reader has failed, and the message must be ignored.</summary>
+    /// <summary>
+    /// Decodes a message of this version. Never throws because of the data. After a fault the reader has failed, and the message must be
+    /// ignored.
+    /// </summary>
     static abstract TSelf Read(ref WireReader reader, short version);
 }
 

@@ -79,7 +79,9 @@ internal static class TaggedFields
 /// <summary>The initial capacity of a list whose elements need more memory than their encoded bytes.</summary>
 internal static class ArrayCapacity
 {
-    /// <summary>Enough for real messages. A longer list only grows as its elements are read.</summary>
+    /// <summary>
+    /// The largest capacity with which a list begins, which is enough for real messages. A longer list only grows as its elements are read.
+    /// </summary>
     private const int FirstMax = 1_024;
 
     public static int For(int count) => Math.Min(count, FirstMax);

@@ -26,7 +26,7 @@ public static class VersionPrefix
         return T.Read(ref reader, Math.Min(version, T.HighestVersion));
     }
 
-    /// <summary>In version 0; no bytes for null.</summary>
+    /// <summary>Encodes a message in version 0, behind that version. Null gives no bytes.</summary>
     public static byte[] Encode<T>(T? message)
         where T : class, IMessage<T>
     {
@@ -37,7 +37,9 @@ public static class VersionPrefix
         return writer.WrittenSpan.ToArray();
     }
 
-    /// <summary>Null without bytes, or if they cannot be read. Fields of bytes are slices of them.</summary>
+    /// <summary>
+    /// Decodes a message that begins with its version. Null without bytes, or if they cannot be read. Fields of bytes are slices of them.
+    /// </summary>
     public static T? Decode<T>(ReadOnlyMemory<byte> bytes)
         where T : class, IMessage<T>
     {

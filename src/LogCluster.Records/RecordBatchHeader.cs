@@ -46,12 +46,12 @@ public readonly struct RecordBatchHeader
 
     public long MaxTimestampMs { get; }
 
-    /// <summary>-1 without idempotence.</summary>
+    /// <summary>The id of the idempotent producer; -1 without idempotence.</summary>
     public long ProducerId { get; }
 
     public short ProducerEpoch { get; }
 
-    /// <summary>-1 without idempotence, and in control batches.</summary>
+    /// <summary>The sequence of the first record; -1 without idempotence, and in control batches.</summary>
     public int BaseSequence { get; }
 
     public int RecordCount { get; }
@@ -83,7 +83,7 @@ public readonly struct RecordBatchHeader
 
     public bool HasSequence => BaseSequence >= 0;
 
-    /// <summary>-1 without a sequence; wraps from <see cref="int.MaxValue"/> to 0.</summary>
+    /// <summary>The sequence of the last record, which wraps from int.MaxValue to 0; -1 without a sequence.</summary>
     public int LastSequence => HasSequence ? ProducerSequence.Add(BaseSequence, LastOffsetDelta) : -1;
 
     /// <summary>

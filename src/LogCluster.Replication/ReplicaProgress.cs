@@ -8,7 +8,7 @@ internal class ReplicaProgress
 {
     public const long Unknown = -1;
 
-    /// <summary>Longer ago than any limit, and far from overflow.</summary>
+    /// <summary>A time that is longer ago than any limit, and far from overflow.</summary>
     public const long Never = long.MinValue / 2;
 
     private long _previousFetchMs = Never;

@@ -14,15 +14,17 @@ namespace LogCluster.Replication;
 /// </summary>
 public sealed class TransactionVerification(PartitionLog log)
 {
-    /// <summary>More first batches than can be on their way. A producer that never returns leaves an entry.</summary>
+    /// <summary>
+    /// The most first batches that are remembered, which is more than can be on their way. A producer that never returns leaves an entry.
+    /// </summary>
     private const int AwaitedMax = 1_000;
 
     /// <summary>The first batches that were refused for the moment, by producer id.</summary>
     private readonly ConcurrentDictionary<long, (short Epoch, int BaseSequence)> _awaited = new();
 
     /// <summary>
-    /// Null when this transaction is open in the log already. Otherwise the caller asks the coordinator, and then passes the guard to
-    /// <see cref="Verify"/>.
+    /// Begins the verification of a transaction's first batch. Null when this transaction is open in the log already. Otherwise the caller
+    /// asks the coordinator, and then passes the guard to <see cref="Verify"/>.
     /// </summary>
     public VerificationGuard? StartVerification(long producerId, short producerEpoch)
     {

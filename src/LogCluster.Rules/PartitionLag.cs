@@ -9,10 +9,10 @@ namespace LogCluster.Rules;
 /// <param name="LagSeconds">The age of the first unread record; 0 if there is none, and null if its timestamp is unknown.</param>
 public sealed record PartitionLag(TopicPartition Partition, long? Committed, long? EndOffset, long? Records, double? LagSeconds)
 {
-    /// <summary>Null if nothing is unread, or the lag is unknown.</summary>
+    /// <summary>The offset of the next record for the group; null if nothing is unread, or the lag is unknown.</summary>
     public long? FirstUnreadOffset => Records > 0 ? EndOffset - Records - DoneCount : null;
 
-    /// <summary>For a share group, which may be done with records above its start offset.</summary>
+    /// <summary>Subtracts the records above its start offset that a share group is done with.</summary>
     public PartitionLag Without(long doneCount) =>
         doneCount > 0 && Records is { } records
             ? this with

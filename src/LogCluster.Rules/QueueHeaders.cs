@@ -12,7 +12,7 @@ public static class QueueHeaders
     /// <summary>An exchange adds it to each record that it delivers; see <see cref="ExchangeHop"/>.</summary>
     public const string Origin = "x-exchange-origin";
 
-    /// <summary>On the dead letter of an exchange: the target that refused it, or the exchange itself.</summary>
+    /// <summary>The header on the dead letter of an exchange that names the target that refused it, or the exchange itself.</summary>
     public const string DeadTopic = "x-dead-letter-topic";
 
     public const string DeadReason = "x-dead-letter-reason";
@@ -33,7 +33,7 @@ public static class QueueHeaders
 /// <summary>One delivery of an exchange, as EXCHANGE:PARTITION:OFFSET:TARGET.</summary>
 public sealed record ExchangeHop(TopicPartition Exchange, long Offset, string Target)
 {
-    /// <summary>Null for any other text.</summary>
+    /// <summary>Reads the value of <see cref="QueueHeaders.Origin"/>; null for any other text.</summary>
     public static ExchangeHop? Parse(string? text) =>
         text?.Split(':') is [var exchange, var partition, var offset, var target]
         && int.TryParse(partition, CultureInfo.InvariantCulture, out var index)

@@ -6,7 +6,7 @@ public static class SupportedFeatures
     public const short OldestMetadataVersion = 7;
     public const short NewestMetadataVersion = 33;
 
-    /// <summary>In the order of their names.</summary>
+    /// <summary>The features with their ranges of levels, in the order of their names.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> All { get; } =
     [
         ("eligible.leader.replicas.version", 0, 1),

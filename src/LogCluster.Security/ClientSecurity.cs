@@ -13,7 +13,9 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
     /// <summary>Learns why a handshake failed.</summary>
     public Action<string>? Refused { get; init; }
 
-    /// <summary>From the properties of a Java client. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads TLS and SASL from the properties of a Java client. Throws <see cref="InvalidDataException"/> with one plain sentence.
+    /// </summary>
     public static ClientSecurity Of(SecuritySettings settings, TimeProvider time)
     {
         var name = settings.SecurityProtocol ?? SecurityProtocol.Plaintext.Name;

@@ -9,7 +9,7 @@ namespace LogCluster.Security;
 /// <summary>The TLS and SASL settings of one listener, and its limits for clients before their login. Thread-safe.</summary>
 public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProvider Time)
 {
-    /// <summary>From the accept to the end of the login.</summary>
+    /// <summary>The time that a peer has from the accept to the end of its login.</summary>
     public required TimeSpan LoginTimeMax { get; init; }
 
     /// <summary>Delays the response to a failed login, which slows down guessing (KIP-306).</summary>

@@ -73,7 +73,9 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
 
     private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "ready", "help", "version"];
 
-    /// <summary>Null if the command line is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
+    /// <summary>
+    /// Reads the arguments of the program. Null if the command line is wrong; <paramref name="fault"/> is then one plain sentence.
+    /// </summary>
     public static CommandLine? TryParse(string[] args, out string? fault)
     {
         var parsed = new CommandLine("serve", ConfigFile: null, []);
@@ -103,7 +105,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static string TakeValue(Queue<string> rest, string option) =>
         rest.Count > 0 ? rest.Dequeue() : throw new FormatException($"{option} needs a value.");
 
-    /// <summary>Null if no option has this name.</summary>
+    /// <summary>Returns a copy with one more option; null if no option has this name.</summary>
     private CommandLine? WithOption(string name, Func<string> takeValue)
     {
         var (format, dev) = (Format ?? new FormatRequest(""), Dev ?? new DevLayout());
@@ -156,7 +158,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
             : null;
     }
 
-    /// <summary>Null if the option is not that of a single command.</summary>
+    /// <summary>Returns the command that an option belongs to; null if it is not that of a single command.</summary>
     private static string? OwnerOf(string option) =>
         option switch
         {

@@ -13,7 +13,7 @@ public abstract class DeferredReply
     /// <summary>True as soon as a command has chosen the reply, even if the host has not sent it yet.</summary>
     public bool IsResolved { get; private protected set; }
 
-    /// <summary>Its place in the host's list of open replies.</summary>
+    /// <summary>The place of this reply in the host's list of open replies.</summary>
     internal LinkedListNode<DeferredReply>? Node { get; set; }
 
     /// <summary>Sends the reply, or the failure. Only the first call has an effect.</summary>

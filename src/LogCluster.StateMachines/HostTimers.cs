@@ -152,10 +152,10 @@ public sealed class HostTimer
         OnDue = onDue;
     }
 
-    /// <summary>False once its command has run or it was cancelled.</summary>
+    /// <summary>True until the timer's command has run, or the timer was cancelled.</summary>
     public bool IsArmed { get; private set; } = true;
 
-    /// <summary>On the clock of <see cref="HostTimers.ElapsedMs"/>.</summary>
+    /// <summary>When the timer fires, on the clock of <see cref="HostTimers.ElapsedMs"/>.</summary>
     internal long DueMs { get; private set; }
 
     internal Func<Decision<NoReply>> OnDue { get; }

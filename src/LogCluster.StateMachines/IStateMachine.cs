@@ -32,8 +32,8 @@ public interface IStateMachine
     void OnApplied(long nextOffset);
 
     /// <summary>
-    /// This node leads, and the whole log is applied. The host carries out the returned decision before it accepts commands. The machine
-    /// schedules its timers here; the host cancels them when leadership ends.
+    /// Called when this node leads, and the whole log is applied. The host carries out the returned decision before it accepts commands.
+    /// The machine schedules its timers here; the host cancels them when the leadership ends.
     /// </summary>
     Decision<NoReply> OnLeading(HostTimers timers) => default(NoReply);
 

@@ -81,6 +81,6 @@ internal sealed class OwnCommand<TMachine>(Func<Decision<NoReply>> decide) : Pen
         return decision.WithoutReply;
     }
 
-    /// <summary>It has no caller. If the turn failed, the reload schedules its work again.</summary>
+    /// <summary>Does nothing, because this command has no caller. If the turn failed, the reload schedules its work again.</summary>
     public override void Complete(Exception? failure) { }
 }

@@ -79,7 +79,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// <summary>The offset of the first record that the machine has not applied.</summary>
     public OffsetMonitor Applied { get; }
 
-    /// <summary>For the simulator, which looks at the state between two turns.</summary>
+    /// <summary>Lets the simulator look at the state between two turns.</summary>
     internal TMachine Machine => _machine;
 
     /// <summary>
@@ -392,7 +392,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         return null;
     }
 
-    /// <summary>False when the command threw an exception and failed alone.</summary>
+    /// <summary>Runs one command against the state. False when the command threw an exception and failed alone.</summary>
     private bool TryDecide(PendingCommand<TMachine> command)
     {
         Decision decision;
@@ -515,7 +515,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         _next = null;
     }
 
-    /// <summary>After a failed append the state is ahead of the log. The next turns read the log again.</summary>
+    /// <summary>Drops the state. After a failed append the state is ahead of the log. The next turns read the log again.</summary>
     private void Reload(Exception reason)
     {
         _isReady = false;

@@ -134,7 +134,7 @@ internal sealed class ClusterSetup
         yield return ("broker.session.timeout.ms", 3_000);
     }
 
-    /// <summary>With the keys of librdkafka.</summary>
+    /// <summary>Returns the settings for a client, with the keys of librdkafka.</summary>
     public Dictionary<string, string> OfClient(string bootstrapServers, string? user)
     {
         var settings = new Dictionary<string, string>(StringComparer.Ordinal)

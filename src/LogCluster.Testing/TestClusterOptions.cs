@@ -3,7 +3,9 @@ namespace LogCluster.Testing;
 /// <summary>The shape of a <see cref="TestCluster"/>. The default is one node without security.</summary>
 public sealed class TestClusterOptions
 {
-    /// <summary>From 1 to 9; the default is 1. From three on, a topic has three replicas and survives the loss of a node.</summary>
+    /// <summary>
+    /// The number of nodes, from 1 to 9; the default is 1. From three on, a topic has three replicas and survives the loss of a node.
+    /// </summary>
     public int NodeCount { get; init; } = 1;
 
     /// <summary>Whether clients must use TLS. <see cref="TestCluster.CaCertificatePem"/> has the certificate to trust.</summary>

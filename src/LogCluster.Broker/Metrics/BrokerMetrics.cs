@@ -68,7 +68,7 @@ public sealed class BrokerMetrics
         Denials.Add(0);
     }
 
-    /// <summary>For parts that have instruments of their own.</summary>
+    /// <summary>The meter on which other parts of the node create their own instruments.</summary>
     internal Meter Meter => _meter;
 
     internal RequestMetrics Requests { get; }
@@ -85,7 +85,7 @@ public sealed class BrokerMetrics
 
     internal Counter<long> Denials { get; }
 
-    /// <summary>These instruments are read when somebody collects them.</summary>
+    /// <summary>Adds the gauges for partitions, connections and budgets, which are measured at each collection.</summary>
     internal void Observe(PartitionTable partitions, ConnectionServer connections, IEnumerable<MemoryBudget> budgets)
     {
         PartitionMetrics.Observe(_meter, partitions, _topics);
@@ -291,7 +291,7 @@ internal sealed class GroupMetrics
 
     public async Task RefreshAsync() => _figures = await _groups.FiguresAsync(_groupsMax);
 
-    /// <summary>At most the largest number: clients may commit any offset.</summary>
+    /// <summary>Adds up a group's positions, and saturates, because clients may commit any offset.</summary>
     private static long SumOfPositions(GroupSample group) =>
         long.CreateSaturating(group.Partitions.Aggregate(Int128.Zero, (sum, partition) => sum + Math.Max(0, partition.Position)));
 

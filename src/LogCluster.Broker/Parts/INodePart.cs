@@ -29,7 +29,7 @@ internal interface INodePart
     /// <summary>Ends everything that a request may wait for.</summary>
     Task AbortWaitsAsync() => Task.CompletedTask;
 
-    /// <summary>No request is under way. Afterwards the part writes to no log.</summary>
+    /// <summary>Stops the part, which then writes to no log. No request is under way.</summary>
     Task StopAsync() => Task.CompletedTask;
 }
 

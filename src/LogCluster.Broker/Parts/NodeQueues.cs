@@ -16,7 +16,10 @@ namespace LogCluster.Broker.Parts;
 /// <summary>Share groups on a node: the coordinator of their states, and the queues on the partitions that it leads.</summary>
 internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart, IDisposable
 {
-    /// <summary>Longer than another broker waits for its replicas, so that its response says what happened.</summary>
+    /// <summary>
+    /// The timeout of requests to other brokers. It is longer than another broker waits for its replicas, so that its response says what
+    /// happened.
+    /// </summary>
     public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
     private readonly PartEnvironment _node;

@@ -14,7 +14,10 @@ namespace LogCluster.Broker.Parts;
 /// <summary>Transactions on a node: their coordinator, their markers, the verification of partitions, and producer ids.</summary>
 internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext, INodePart, IDisposable
 {
-    /// <summary>Longer than another broker waits for its replicas, so that its response says what happened.</summary>
+    /// <summary>
+    /// The timeout of requests to other brokers. It is longer than another broker waits for its replicas, so that its response says what
+    /// happened.
+    /// </summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PartEnvironment _node;

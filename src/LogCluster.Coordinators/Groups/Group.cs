@@ -27,7 +27,7 @@ internal abstract class Group(string id)
     /// <summary>The offset after the last record of the group. Every reply about the group depends on it.</summary>
     public long GroupEndOffset { get; set; }
 
-    /// <summary>Null between rebalances.</summary>
+    /// <summary>Why and when the current rebalance began; null between rebalances.</summary>
     public RebalanceStart? RebalanceStart { get; set; }
 
     /// <summary>Offsets of such a topic neither expire nor can be deleted. True in case of doubt.</summary>
@@ -61,7 +61,7 @@ internal abstract class Group(string id)
     /// <summary>The records that delete the group but not its offsets, in the order in which Kafka accepts them.</summary>
     public abstract IEnumerable<StateRecord> Tombstones();
 
-    /// <summary>This node has become the coordinator. Starts timers, and writes nothing.</summary>
+    /// <summary>Starts the group's timers when this node has become its coordinator. It writes nothing.</summary>
     public abstract void Resume(GroupDecisionBuilder decision);
 
     /// <summary>The group has left the table. Ends its timers.</summary>
@@ -112,7 +112,7 @@ public sealed record GroupSummary(string Type, string State, IReadOnlyList<Membe
 
     public long ExpectedDelayMs { get; init; }
 
-    /// <summary>Without those of deleted topics. A share group has none.</summary>
+    /// <summary>The committed offsets, without those of deleted topics. A share group has none.</summary>
     public required IReadOnlyDictionary<TopicPartition, long> Offsets { get; init; }
 }
 

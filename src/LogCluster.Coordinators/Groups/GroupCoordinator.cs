@@ -37,7 +37,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// <summary>The requests of streams groups (KIP-1071).</summary>
     public StreamsGroupService Streams => new(this);
 
-    /// <summary>For the simulator.</summary>
+    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
 
     private static StateMachineHost<GroupStateMachine> Open(
@@ -153,8 +153,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         );
 
     /// <summary>
-    /// Null when the group's partition knows the transaction already, or is led elsewhere. Otherwise the coordinator of the transaction has
-    /// to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, short, VerificationGuard?, Func{string, Uuid})"/>.
+    /// Prepares a commit of offsets in a transaction. Null when the group's partition knows the transaction already, or is led elsewhere.
+    /// Otherwise the coordinator of the transaction has to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, short,
+    /// VerificationGuard?, Func{string, Uuid})"/>.
     /// </summary>
     public VerificationGuard? StartVerification(TxnOffsetCommitRequest request) =>
         _shards.Find(request.GroupId)?.Log.Transactions?.StartVerification(request.ProducerId, request.ProducerEpoch);
@@ -267,7 +268,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             ),
         };
 
-    /// <summary>Null if the group does not exist, or this node cannot serve it now.</summary>
+    /// <summary>
+    /// Returns the state, the members and the offsets of a group. Null if the group does not exist, or this node cannot serve it now.
+    /// </summary>
     public Task<GroupSummary?> SummarizeAsync(string groupId) =>
         RunAsync(groupId, (group, decision) => group is null ? null : GroupDescriptions.Summary(group, decision), _ => null);
 
@@ -289,7 +292,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             .Select(id => RunAsync(id, (group, decision) => describe(id, group, decision), error => reject(id, error)))
             .InOrderAsync();
 
-    /// <summary>The same for the groups of one type; others get GROUP_ID_NOT_FOUND.</summary>
+    /// <summary>Describes groups of one type; those of another type get GROUP_ID_NOT_FOUND.</summary>
     internal Task<List<T>> DescribeAsync<TGroup, T>(
         IEnumerable<string> groupIds,
         string type,
@@ -374,7 +377,7 @@ public readonly record struct ClientIdentity(string ClientId, string Host);
 /// <param name="Audit">Logs a change in its name, such as "created group/billing". From any thread.</param>
 public sealed record Requester(Caller Caller, string ClientId, Action<string> Audit)
 {
-    /// <summary>By the client ids of logctl, of Kafka's admin client and of rpk.</summary>
+    /// <summary>True for logctl, Kafka's admin client and rpk, which their client ids reveal.</summary>
     public bool IsTool => ClientId is "logctl" or "rpk" || ClientId.StartsWith("adminclient-", StringComparison.Ordinal);
 
     public override string ToString() => $"{Excerpt.Of($"{Caller.Principal}")} at {Caller.Host} ({Excerpt.Of(ClientId)})";

@@ -28,12 +28,12 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public GroupTable Table => shard.Table;
 
-    /// <summary>The same image for the whole command.</summary>
+    /// <summary>The cluster's metadata, which stays the same for the whole command.</summary>
     public MetadataImage Image { get; } = shard.Context.Image;
 
     public GroupRules Rules => Settings.Rules;
 
-    /// <summary>Null for a timer, and for a command that changes nothing that people ask about.</summary>
+    /// <summary>The client that sent the command. Null for a timer, and for a command that changes nothing that people ask about.</summary>
     public Requester? Requester { get; init; }
 
     private long _bytes;
@@ -44,7 +44,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public long NowMs => Timers.NowMs;
 
-    /// <summary>Throws <see cref="DecisionTooLargeException"/> when the command writes too much.</summary>
+    /// <summary>Adds a record to the decision. Throws <see cref="DecisionTooLargeException"/> when the command writes too much.</summary>
     public void Write(StateRecord record)
     {
         _bytes += record.SizeBytesMax;

@@ -17,7 +17,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     private readonly GroupTable _table = new();
     private ICommandHost? _host;
 
-    /// <summary>Null until this node leads.</summary>
+    /// <summary>The groups' runtime on the leader; null until this node leads.</summary>
     private GroupShard? _led;
 
     public GroupTable Table => _table;

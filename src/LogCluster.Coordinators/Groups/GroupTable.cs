@@ -21,7 +21,7 @@ internal sealed class GroupTable
 
     public OffsetJournal Journal { get; } = new();
 
-    /// <summary>In the order of their ids.</summary>
+    /// <summary>The groups, in the order of their ids.</summary>
     public IEnumerable<GroupEntry> All => _groups.Values;
 
     /// <summary>The offset after the last record that removed a group. A reply that a group does not exist depends on it.</summary>
@@ -48,7 +48,8 @@ internal sealed class GroupTable
     }
 
     /// <summary>
-    /// Throws <see cref="InvalidDataException"/>, and changes nothing, for a record of an unknown version or with invalid content.
+    /// Applies one record of the log. Throws <see cref="InvalidDataException"/>, and changes nothing, for a record of an unknown version or
+    /// with invalid content.
     /// </summary>
     public void Apply(AppliedRecord record)
     {
@@ -91,8 +92,8 @@ internal sealed class GroupTable
     }
 
     /// <summary>
-    /// If an offset was committed both inside and outside of the transaction, the later record counts. Compaction may have removed the
-    /// other one.
+    /// Commits or drops the offsets of a transaction. If an offset was committed both inside and outside of the transaction, the later
+    /// record counts. Compaction may have removed the other one.
     /// </summary>
     public void ApplyMarker(AppliedMarker end)
     {
@@ -152,7 +153,10 @@ internal sealed class GroupTable
         }
     }
 
-    /// <summary>After a compaction any record of a group may be its first, and a tombstone may find nothing to remove.</summary>
+    /// <summary>
+    /// Applies a record of a group with a coordinator that assigns. After a compaction any record of a group may be its first, and a
+    /// tombstone may find nothing to remove.
+    /// </summary>
     private void ApplyModern<TGroup>(
         string groupId,
         Func<string, TGroup> create,

@@ -7,7 +7,7 @@ namespace LogCluster.Coordinators.Patterns;
 /// <param name="Steps">The cost of one call of <paramref name="Contains"/>, which counts against the step limit.</param>
 internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
 {
-    /// <summary>In the order of <see cref="UnicodeCategory"/>.</summary>
+    /// <summary>The short names of Unicode's categories, in the order of <see cref="UnicodeCategory"/>.</summary>
     private static readonly string[] CategoryNames =
         "Lu Ll Lt Lm Lo Mn Mc Me Nd Nl No Zs Zl Zp Cc Cf Cs Co Pc Pd Ps Pe Pi Pf Po Sm Sc Sk So".Split(' ');
 

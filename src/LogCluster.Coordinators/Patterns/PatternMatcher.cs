@@ -23,7 +23,9 @@ internal sealed class PatternMatcher
     /// <summary>Counts the calls of <see cref="TryAdvance"/> over all texts, so the states never need a reset.</summary>
     private long _pass;
 
-    /// <summary>Throws <see cref="FormatException"/> when the pattern is too large or not a valid regular expression.</summary>
+    /// <summary>
+    /// Compiles a pattern. Throws <see cref="FormatException"/> when the pattern is too large or not a valid regular expression.
+    /// </summary>
     /// <param name="stepsMax">The step limit, shared by all calls of <see cref="Matches"/>.</param>
     public PatternMatcher(string pattern, long stepsMax)
     {

@@ -96,7 +96,7 @@ internal sealed class PatternParser(string pattern)
             int.TryParse(text, CultureInfo.InvariantCulture, out var count) && count <= RepetitionsMax ? count : throw _reader.Invalid();
     }
 
-    /// <summary>Null for <c>(?i)</c>, which only sets flags.</summary>
+    /// <summary>Reads the next operand; null for <c>(?i)</c>, which only sets flags.</summary>
     private PatternPart? Operand()
     {
         if (_reader.Skip("("))

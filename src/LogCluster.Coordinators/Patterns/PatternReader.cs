@@ -23,7 +23,7 @@ internal sealed class PatternReader(string pattern)
 
     public string Read(int length) => length >= 0 && length <= Rest.Length ? pattern[_position..(_position += length)] : throw Invalid();
 
-    /// <summary>Also skips <paramref name="end"/>.</summary>
+    /// <summary>Returns the text up to <paramref name="end"/>, and skips both.</summary>
     public string ReadUntil(string end)
     {
         var text = Read(Rest.IndexOf(end, StringComparison.Ordinal));

@@ -56,13 +56,13 @@ internal sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, F
         }
     }
 
-    /// <summary>Null when this node does not lead the partition.</summary>
+    /// <summary>Returns the shard of a partition; null when this node does not lead it.</summary>
     public Shard<TMachine>? At(int partition) => _shards.GetValueOrDefault(partition);
 
-    /// <summary>Null when this node does not lead the partition of the key.</summary>
+    /// <summary>Returns the shard that holds a key; null when this node does not lead its partition.</summary>
     public Shard<TMachine>? Find(string key) => At(PartitionOf(key));
 
-    /// <summary>-1 while the topic does not exist.</summary>
+    /// <summary>Returns the partition that holds a key; -1 while the topic does not exist.</summary>
     public int PartitionOf(string key) => _partitionCount is var count and > 0 ? KeyPartitioner.PartitionOf(key, count) : -1;
 
     /// <summary>Completes when the partition is loaded; null if this node does not lead it any more.</summary>

@@ -11,12 +11,12 @@ public interface ICoordinator
     int PartitionCount { get; set; }
 
     /// <summary>
-    /// This node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.
+    /// Called when this node leads the partition in a new epoch. The shard serves requests as soon as it has loaded its state from the log.
     /// </summary>
     void Lead(int partition, IReplicatedLog log);
 
     /// <summary>
-    /// This node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.
+    /// Called when this node no longer leads the partition. It drops the state, and waiting clients have to find the new coordinator.
     /// </summary>
     void Resign(int partition);
 

@@ -29,7 +29,7 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>For the simulator.</summary>
+    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
     internal IEnumerable<Shard<ShareStateMachine>> Shards => _shards.All;
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);

@@ -11,7 +11,10 @@ namespace LogCluster.Coordinators.Transactions;
 /// <param name="FreshProducerId">Set after the command has said that it needs one.</param>
 internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsCommit, bool HasOwnEpoch, long? FreshProducerId)
 {
-    /// <summary>Without an error, <c>MustWrite</c> is false for a request whose outcome is decided already.</summary>
+    /// <summary>
+    /// Decides what the request does to the transaction. Without an error, <c>MustWrite</c> is false for a request whose outcome is decided
+    /// already.
+    /// </summary>
     public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionRules rules)
     {
         // The producer has begun its next transaction, before each partition has the marker of the last one.

@@ -7,7 +7,7 @@ namespace LogCluster.Coordinators.Transactions;
 /// </summary>
 internal static class ProducerInits
 {
-    /// <summary>Only the newest producer may go on.</summary>
+    /// <summary>Checks the id and the epoch that a producer names: only the newest producer may go on.</summary>
     public static ErrorCode Check(TransactionEntry entry, ProducerInit init) =>
         init.Known is not { } known || Names(entry.Transaction, known) || IsRetry(entry, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 

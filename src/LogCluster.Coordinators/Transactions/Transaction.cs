@@ -43,7 +43,7 @@ internal sealed record Transaction(string Id)
     /// <summary>The partitions that need a marker when the transaction ends.</summary>
     public ImmutableSortedSet<TopicPartition> Partitions { get; init; } = [];
 
-    /// <summary>-1 before the first transaction.</summary>
+    /// <summary>When the current or last transaction began; -1 before the first one.</summary>
     public long StartedMs { get; init; } = -1;
 
     public long UpdatedMs { get; init; }

@@ -32,7 +32,7 @@ public sealed class TransactionCoordinator : ICoordinator
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>For the simulator.</summary>
+    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
     internal IEnumerable<Shard<TransactionStateMachine>> Shards => _shards.All;
 
     private StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log)
@@ -243,7 +243,9 @@ public sealed class TransactionCoordinator : ICoordinator
         return response;
     }
 
-    /// <summary>Null while a shard is being loaded, because less would look healthy.</summary>
+    /// <summary>
+    /// Counts the transactions of all shards, for the metrics. Null while a shard is being loaded, because less would look healthy.
+    /// </summary>
     public async Task<TransactionFigures?> CountAsync()
     {
         var none = TransactionFigures.Of([], 0);

@@ -19,7 +19,10 @@ internal sealed class TransactionFilter
     private readonly PatternMatcher? _pattern;
     private readonly bool _hasStates;
 
-    /// <summary>Throws <see cref="FormatException"/> when the pattern is too large or not a valid regular expression.</summary>
+    /// <summary>
+    /// Takes the conditions of a request. Throws <see cref="FormatException"/> when the pattern is too large or not a valid regular
+    /// expression.
+    /// </summary>
     public TransactionFilter(ListTransactionsRequest request)
     {
         foreach (var name in request.StateFilters.Distinct(StringComparer.Ordinal))

@@ -10,7 +10,7 @@ internal sealed class TransactionTable
 {
     private readonly SortedDictionary<string, TransactionEntry> _entries = new(StringComparer.Ordinal);
 
-    /// <summary>In the order of their ids.</summary>
+    /// <summary>The transactional ids with their states, in order.</summary>
     public IEnumerable<TransactionEntry> All => _entries.Values;
 
     /// <summary>The offset after the last record that removed an id. A reply that an id does not exist depends on it.</summary>
@@ -24,7 +24,10 @@ internal sealed class TransactionTable
         RemovalEndOffset = 0;
     }
 
-    /// <summary>Throws <see cref="InvalidDataException"/>, and changes nothing, for a record that no coordinator writes.</summary>
+    /// <summary>
+    /// Applies one record of the log. Throws <see cref="InvalidDataException"/>, and changes nothing, for a record that no coordinator
+    /// writes.
+    /// </summary>
     public void Apply(in AppliedRecord record)
     {
         var (id, transaction) = TransactionRecords.Read(record);

@@ -67,7 +67,8 @@ public sealed record AclFilter(
 }
 
 /// <summary>
-/// With Kafka's numbers (KIP-290). Only filters have <see cref="Any"/>, and <see cref="Match"/>: all that cover the name.
+/// How the name in an ACL is compared with that of a resource. With Kafka's numbers (KIP-290). Only filters have <see cref="Any"/>, and
+/// <see cref="Match"/>: all that cover the name.
 /// </summary>
 public enum PatternType
 {
@@ -78,7 +79,7 @@ public enum PatternType
     Prefixed,
 }
 
-/// <summary>With Kafka's numbers (KIP-140). <see cref="Any"/> is for filters only.</summary>
+/// <summary>Whether an ACL allows or denies, with Kafka's numbers (KIP-140). Any is for filters only.</summary>
 public enum PermissionType
 {
     Unknown,

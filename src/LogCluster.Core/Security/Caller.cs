@@ -24,7 +24,7 @@ public sealed record Principal(string Type, string Name)
 
     public static Principal User(string name) => new(UserType, name);
 
-    /// <summary>Null for a text without a colon.</summary>
+    /// <summary>Reads TYPE:NAME; null for a text without a colon.</summary>
     public static Principal? TryParse(string text) => text.Split(':', 2) is [var type, var name] ? new Principal(type, name) : null;
 
     public override string ToString() => $"{Type}:{Name}";

@@ -2,7 +2,10 @@ using System.Runtime.InteropServices;
 
 namespace LogCluster.Core.Security;
 
-/// <summary>On Linux, .NET loads OpenSSL at the first use of any cryptography, and aborts the process if it is missing.</summary>
+/// <summary>
+/// Guards against a missing OpenSSL. On Linux, .NET loads OpenSSL at the first use of any cryptography, and aborts the process if it is
+/// missing.
+/// </summary>
 public static class OpenSsl
 {
     private static readonly Lazy<bool> IsPresent = new(() =>

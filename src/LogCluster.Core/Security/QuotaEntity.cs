@@ -5,7 +5,7 @@ namespace LogCluster.Core.Security;
 /// </summary>
 public readonly record struct QuotaEntity(string? User = null, string? ClientId = null, string? Ip = null)
 {
-    /// <summary>As a name: each user, client id or address without a quota of its own.</summary>
+    /// <summary>The name that stands for each user, client id or address without a quota of its own.</summary>
     public const string Default = "";
 
     public const string UserType = "user";
@@ -20,7 +20,7 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
                 : string.CompareOrdinal(left.Ip, right.Ip)
         );
 
-    /// <summary>As in messages and records, where a null name is the default.</summary>
+    /// <summary>The types and names of the entity as messages and records have them, where a null name is the default.</summary>
     public IEnumerable<(string Type, string? Name)> Parts =>
         from part in new[] { (Type: UserType, Name: User), (Type: ClientIdType, Name: ClientId), (Type: IpType, Name: Ip) }
         where part.Name is not null
@@ -48,7 +48,7 @@ public static class QuotaKeys
     public const string Produce = "producer_byte_rate";
     public const string Consume = "consumer_byte_rate";
 
-    /// <summary>100 is the whole time of one thread (KIP-124).</summary>
+    /// <summary>The share of time for requests, in which 100 is the whole time of one thread (KIP-124).</summary>
     public const string RequestTime = "request_percentage";
 
     /// <summary>Partitions created or deleted (KIP-599).</summary>

@@ -40,7 +40,7 @@ public readonly record struct Resource(ResourceType Type, string Name)
     public override string ToString() => this == Cluster ? "cluster" : $"{AclWords.Of(Type)}/{Name}";
 }
 
-/// <summary>With Kafka's numbers (KIP-140). <see cref="Any"/> is for filters only.</summary>
+/// <summary>The kinds of things that an ACL protects, with Kafka's numbers (KIP-140). Any is for filters only.</summary>
 public enum ResourceType
 {
     Unknown,
@@ -53,7 +53,9 @@ public enum ResourceType
     User,
 }
 
-/// <summary>With Kafka's numbers (KIP-140). <see cref="Any"/> is for filters only; an ACL for <see cref="All"/> covers each one.</summary>
+/// <summary>
+/// The operations that an ACL allows or denies, with Kafka's numbers (KIP-140). Any is for filters only; an ACL for All covers each one.
+/// </summary>
 public enum AclOperation
 {
     Unknown,

@@ -36,7 +36,10 @@ public sealed record ScramMechanism(string Name, sbyte Code, HashAlgorithmName A
 
     public byte[] Hash(ReadOnlySpan<byte> data) => CryptographicOperations.HashData(Available, data);
 
-    /// <summary>Also a node without SASL can be asked to store a user, and must not abort over it.</summary>
+    /// <summary>
+    /// The hash of the mechanism, after a check that this process can compute it. Also a node without SASL can be asked to store a user,
+    /// and must not abort over it.
+    /// </summary>
     private HashAlgorithmName Available
     {
         get

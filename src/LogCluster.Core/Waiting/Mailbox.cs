@@ -20,7 +20,7 @@ public sealed class Mailbox<T>
         }
     }
 
-    /// <summary>False when the mailbox is closed; the caller then still owns the item.</summary>
+    /// <summary>Adds an item. False when the mailbox is closed; the caller then still owns the item.</summary>
     public bool TryPost(T item)
     {
         TaskCompletionSource<bool>? reader;

@@ -74,7 +74,7 @@ public ref struct WireReader
 
     public Uuid ReadUuid() => ReadSpan(Uuid.SizeBytes) is { IsEmpty: false } b ? Uuid.Read(b) : default;
 
-    /// <summary>At most five bytes, with only the low four bits of the fifth.</summary>
+    /// <summary>Reads a varint of at most five bytes, of which the fifth may use only its low four bits.</summary>
     public uint ReadUnsignedVarint()
     {
         uint value = 0;

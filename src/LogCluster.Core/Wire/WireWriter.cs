@@ -27,7 +27,9 @@ public sealed class WireWriter : IDisposable
 
     public ReadOnlySpan<byte> WrittenSpan => _buffer.AsSpan(0, _position);
 
-    /// <summary>Each region with the position in memory before which it must be sent, in ascending order.</summary>
+    /// <summary>
+    /// The regions of files in the frame, each with the position in memory before which it must be sent, in ascending order.
+    /// </summary>
     public IReadOnlyList<(int At, IByteRegion Region)> Regions => _regions ?? [];
 
     private Span<byte> Reserve(int count)
@@ -97,7 +99,7 @@ public sealed class WireWriter : IDisposable
         : value < 1u << 28 ? 4
         : 5;
 
-    /// <summary>-1 writes null.</summary>
+    /// <summary>Writes the length of a string or an array in a flexible version; -1 stands for null.</summary>
     public void WriteCompactLength(int length) => WriteUnsignedVarint((uint)(length + 1));
 
     public void WriteArrayLength(int count) => WriteInt32(count);

@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// </summary>
 public static class ControllerApis
 {
-    /// <summary>For clients, which ask a broker or (KIP-919) a controller.</summary>
+    /// <summary>Returns the handlers for clients, which ask a broker or (KIP-919) a controller.</summary>
     public static IReadOnlyList<IApiHandler> ForClients(ControllerClient controller) =>
         [
             // AlterPartitionReassignments 0-1 and ListPartitionReassignments 0 (KIP-455).
@@ -80,7 +80,7 @@ public static class ControllerApis
             },
         ];
 
-    /// <summary>For the other nodes of the cluster, which ask the active controller itself.</summary>
+    /// <summary>Returns the handlers for the other nodes of the cluster, which ask the active controller itself.</summary>
     public static IReadOnlyList<IApiHandler> ForNodes(ControllerClient controller) =>
         [
             // BrokerRegistration 0-4 (KIP-631). The response has the broker's epoch; the broker stays fenced until a heartbeat asks for
@@ -166,7 +166,7 @@ public sealed class ControllerHandler<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>For an API of nodes, which is never forwarded.</summary>
+    /// <summary>Creates the handler of an API between nodes, which is never forwarded.</summary>
     public ControllerHandler(AclOperation needs, Func<TRequest, Task<TResponse>> send, Func<TRequest, Fault, TResponse> reject)
         : this(needs, (request, _) => send(request), reject) { }
 

@@ -13,7 +13,10 @@ namespace LogCluster.KafkaApi.Groups;
 /// <summary>The checks and limits that the handlers of all types of groups share.</summary>
 internal static class GroupApis
 {
-    /// <summary>Enough for a subscription to hundreds of topics, so that one client's large requests keep no ordinary one out.</summary>
+    /// <summary>
+    /// The largest request that may wait without memory from the budget. It holds a subscription to hundreds of topics, so that one
+    /// client's large requests keep no ordinary one out.
+    /// </summary>
     private const int UnbudgetedBytesMax = 16 << 10;
 
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;

@@ -13,7 +13,9 @@ namespace LogCluster.KafkaApi.Groups;
 /// <param name="feature">The name of the feature whose level must be above 0.</param>
 public sealed partial class GroupProtocol(string type, string feature, MetadataCache metadata, NodeConfig config, ILogger logger)
 {
-    /// <summary>Null if the cluster serves groups of this type; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    /// <summary>
+    /// Checks that the cluster serves groups of this type; null if it does, otherwise UNSUPPORTED_VERSION with the way out.
+    /// </summary>
     public Fault? CheckEnabled()
     {
         if (metadata.Current.Features.GetValueOrDefault(feature) == 0)

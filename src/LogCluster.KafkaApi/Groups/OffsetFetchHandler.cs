@@ -20,7 +20,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     private const short SeveralGroupsVersion = 8;
     private const short TopicIdVersion = 10;
 
-    /// <summary>Before this version each partition has the error of the group.</summary>
+    /// <summary>The first version with an error for the whole group. Before it, each partition has that error.</summary>
     private const short GroupErrorVersion = 2;
 
     private const long NoOffset = -1;

@@ -19,7 +19,10 @@ public static class ShareStateApis
         ];
 }
 
-/// <summary>For nodes only. The requests of a connection run side by side, because each share partition sends its own.</summary>
+/// <summary>
+/// Serves one API for the states of queues, which only nodes may call. The requests of a connection run side by side, because each share
+/// partition sends its own.
+/// </summary>
 public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states) : ApiHandler<TRequest, TResponse>
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>

@@ -29,7 +29,7 @@ public sealed class FetchSession(int id, Principal owner, bool usesTopicIds, Tim
 
     public int Id { get; } = id;
 
-    /// <summary>No other user may continue or end the session: its responses name its topics.</summary>
+    /// <summary>The user that began the session. No other user may continue or end the session: its responses name its topics.</summary>
     public Principal Owner { get; } = owner;
 
     /// <summary>The timestamp at which the session began, or its last fetch ended.</summary>

@@ -15,7 +15,7 @@ public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache met
 {
     private readonly bool _isLone = settings.MakesItsOwnCluster;
 
-    /// <summary>Null when the broker has no such listener.</summary>
+    /// <summary>Returns the address of a broker for the client of this connection. Null when the broker has no such listener.</summary>
     public PeerAddress? AddressOf(BrokerImage broker, Connection connection)
     {
         if (_isLone && broker.Id == settings.Self)

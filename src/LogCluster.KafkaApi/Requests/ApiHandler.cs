@@ -43,13 +43,15 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
     protected abstract Verdict Authorize(TRequest request, RequestContext context);
 
-    /// <summary>For the audit log: what the request has changed, each a phrase such as "deleted topic/orders". Never a secret.</summary>
+    /// <summary>
+    /// Lists what the request has changed for the audit log, each as a phrase such as "deleted topic/orders". It never names a secret.
+    /// </summary>
     protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
 
     /// <summary>All or nothing: with a denial, the request gets the response of <paramref name="reject"/>.</summary>
     protected static Verdict Require(Fault? denial, Func<Fault, TResponse> reject) => denial is null ? Allowed : new(reject(denial), null);
 
-    /// <summary>Only for callers with CLUSTER_ACTION.</summary>
+    /// <summary>Refuses the request unless the caller has CLUSTER_ACTION.</summary>
     protected static Verdict RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
         Require(context.Access.Check(AclOperation.ClusterAction, Resource.Cluster), reject);
 
@@ -71,7 +73,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         return new(null, response => denied.ForEach(result => reject(response, result.Resource, result.Denial!)));
     }
 
-    /// <summary>Null sends no response.</summary>
+    /// <summary>Carries out the allowed part of a request. A null result sends no response.</summary>
     protected abstract ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context);
 
     public ValueTask<WireWriter?> RunAsync(RequestContext context, ref WireReader reader)
@@ -157,7 +159,9 @@ public sealed class RequestContext(
 
     public Connection Connection { get; } = connection;
 
-    /// <summary>For a forwarded request this is the client, while the connection is that of its broker.</summary>
+    /// <summary>
+    /// The user and the host that sent the request. For a forwarded request this is the client, while the connection is that of its broker.
+    /// </summary>
     public Caller Caller { get; } = caller;
 
     /// <summary>The sender, as the node's services want to know it.</summary>
@@ -165,7 +169,7 @@ public sealed class RequestContext(
 
     public Access Access => Table.Authorizer.AccessOf(Client);
 
-    /// <summary>For a request that goes on to the controller.</summary>
+    /// <summary>The origin of the request, which goes along when it is forwarded to the controller.</summary>
     public ClientCall Call => new(Caller, ClientId, Version);
 
     public Requester Requester => new(Caller, ClientId ?? "", change => Audit([change]));
@@ -176,7 +180,9 @@ public sealed class RequestContext(
     /// </summary>
     public Task Ordered { get; set; } = Task.CompletedTask;
 
-    /// <summary>Null while the cluster has no quota, and for requests of nodes.</summary>
+    /// <summary>
+    /// Charges the time of the request to its client's quota. Null while the cluster has no quota, and for requests of nodes.
+    /// </summary>
     public RequestUsage? Usage { get; set; }
 
     /// <summary>The size of the request on the wire.</summary>

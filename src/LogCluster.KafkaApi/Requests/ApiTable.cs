@@ -26,12 +26,14 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     /// <summary>Requests wait here before they start. Null lets all pass.</summary>
     public FencingGate? Gate { get; init; }
 
-    /// <summary>Null on the listener of a controller, whose connections are never muted.</summary>
+    /// <summary>
+    /// Measures requests against their clients' quotas. Null on the listener of a controller, whose connections are never muted.
+    /// </summary>
     public ClientQuotas? Quotas { get; init; }
 
     public ValueTask ReadyAsync() => Gate?.PassAsync() ?? default;
 
-    /// <summary>In the order of their keys.</summary>
+    /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
     public bool IsFromNode(PooledBuffer frame, Connection connection)
@@ -49,7 +51,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);
 
-    /// <summary>For a request that came in an Envelope.</summary>
+    /// <summary>Starts a request that came in an Envelope, in the name of its original caller.</summary>
     public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller)
     {
         try

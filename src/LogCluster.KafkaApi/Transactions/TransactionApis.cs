@@ -135,7 +135,9 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
         );
     }
 
-    /// <summary>If one of the partitions does not exist, nothing is done for the others either.</summary>
+    /// <summary>
+    /// Adds or verifies the partitions of one transaction. If one of the partitions does not exist, nothing is done for the others either.
+    /// </summary>
     private async Task<IReadOnlyDictionary<TopicPartition, ErrorCode>> RunAsync(
         List<AddPartitionsToTxnRequest.AddPartitionsToTxnTopic> topics,
         bool ofBroker,

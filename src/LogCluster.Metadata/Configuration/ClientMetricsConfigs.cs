@@ -35,7 +35,7 @@ public static partial class ClientMetricsConfigs
 
     public static ConfigDefinition? Find(string name) => All.FirstOrDefault(definition => definition.Name == name);
 
-    /// <summary>Null when the values are valid; otherwise an error in Kafka's words.</summary>
+    /// <summary>Checks a subscription to client metrics. Null when the values are valid; otherwise an error in Kafka's words.</summary>
     public static (ErrorCode Code, string Message)? Validate(string subscription, IEnumerable<KeyValuePair<string, string>> values)
     {
         if (subscription.Length == 0)

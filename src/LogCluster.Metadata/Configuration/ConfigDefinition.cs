@@ -33,7 +33,9 @@ public sealed record ConfigDefinition(
     /// <summary>A client set this key, but the table does not know it.</summary>
     public bool IsOfUnknownMeaning { get; init; }
 
-    /// <summary>Null when the value is valid; otherwise one sentence that names the key, in Kafka's words.</summary>
+    /// <summary>
+    /// Checks a value of this key. Null when the value is valid; otherwise one sentence that names the key, in Kafka's words.
+    /// </summary>
     public string? Validate(string value)
     {
         var fault = FaultOf(value, out var shown);

@@ -55,7 +55,7 @@ public static class ConfigRelations
             new[] { ($"group.{kind}.min.{name}", $"group.{kind}.{name}"), ($"group.{kind}.{name}", $"group.{kind}.max.{name}") }
         );
 
-    /// <summary>Null if the values fit together; otherwise one plain sentence.</summary>
+    /// <summary>Checks the keys that depend on each other. Null if the values fit together; otherwise one plain sentence.</summary>
     public static string? FaultOf(NodeConfig config) => Faults(config).FirstOrDefault();
 
     private static IEnumerable<string> Faults(NodeConfig config)

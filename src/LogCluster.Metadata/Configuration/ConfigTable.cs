@@ -7,7 +7,7 @@ public static class ConfigTable
 {
     private static readonly Dictionary<(ConfigScope Scope, string Name), ConfigDefinition> ByName = Load();
 
-    /// <summary>In the order of the table: by scope, then by name.</summary>
+    /// <summary>All keys, by scope and then by name.</summary>
     public static IReadOnlyList<ConfigDefinition> All { get; } =
     [.. ByName.Values.OrderBy(definition => definition.Scope).ThenBy(definition => definition.Name, StringComparer.Ordinal)];
 

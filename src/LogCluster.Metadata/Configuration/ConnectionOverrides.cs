@@ -7,7 +7,10 @@ public static class ConnectionOverrides
 {
     public const string Key = "max.connections.per.ip.overrides";
 
-    /// <summary>Null for an invalid text. A host is a name or an address, not a network. An IPv6 address may have brackets.</summary>
+    /// <summary>
+    /// Reads the limits as HOST:COUNT,HOST:COUNT. Null for an invalid text. A host is a name or an address, not a network. An IPv6 address
+    /// may have brackets.
+    /// </summary>
     public static IReadOnlyList<(string Host, int Count)>? TryParse(string text)
     {
         var overrides = new List<(string, int)>();

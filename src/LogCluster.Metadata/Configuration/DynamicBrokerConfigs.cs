@@ -16,8 +16,8 @@ public static class DynamicBrokerConfigs
     public static bool IsReadOnly(ConfigDefinition definition) => definition.Dynamic.Length == 0 || IsReadAtStartOnly(definition);
 
     /// <summary>
-    /// Null when one broker may have these dynamic values, or all brokers when <paramref name="forAll"/>. Unknown keys are accepted,
-    /// because plug-ins may have keys of their own.
+    /// Checks a change of the dynamic configuration. Null when one broker may have these dynamic values, or all brokers when
+    /// <paramref name="forAll"/>. Unknown keys are accepted, because plug-ins may have keys of their own.
     /// </summary>
     public static string? Validate(IReadOnlyDictionary<string, string> values, bool forAll)
     {
@@ -42,8 +42,8 @@ public static class DynamicBrokerConfigs
     }
 
     /// <summary>
-    /// Null unless this would change TLS or SASL of a listener, which a node reads only at its start. The value in force passes, because
-    /// that is how tools make Kafka read a renewed store.
+    /// Checks a dynamic value against the listeners. Null unless this would change TLS or SASL of a listener, which a node reads only at
+    /// its start. The value in force passes, because that is how tools make Kafka read a renewed store.
     /// </summary>
     /// <param name="value">Null for an addition to a list, or a subtraction.</param>
     /// <param name="node">The configuration of the broker; null for all brokers.</param>

@@ -56,7 +56,7 @@ public sealed class ExchangeSettings
 
     public int CheckAttempts { get; }
 
-    /// <summary>Null for an ordinary topic.</summary>
+    /// <summary>Returns the settings of an exchange; null for an ordinary topic.</summary>
     public static ExchangeSettings? Of(TopicConfigs topic) => topic.ExchangeType is null ? null : new(topic);
 
     /// <summary>The topics into which this setting of a topic lets the cluster write.</summary>
@@ -70,7 +70,7 @@ public sealed class ExchangeSettings
             _ => [],
         };
 
-    /// <summary>Null if the settings fit together; otherwise one sentence.</summary>
+    /// <summary>Checks that the settings fit together; null if they do, otherwise one sentence.</summary>
     internal string? Contradiction()
     {
         if (_topic.Effective("cleanup.policy").Source == ConfigSource.DynamicTopic && _topic.HasPolicy("compact"))

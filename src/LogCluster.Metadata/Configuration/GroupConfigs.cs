@@ -12,7 +12,7 @@ public static class GroupConfigs
     public static string? SynonymOf(string key) =>
         key == "streams.assignor.name" ? "group.streams.assignors" : ConfigTable.Find(ConfigScope.Broker, $"group.{key}")?.Name;
 
-    /// <summary>Null when every value is valid; otherwise one sentence in Kafka's words.</summary>
+    /// <summary>Checks the settings of a group. Null when every value is valid; otherwise one sentence in Kafka's words.</summary>
     public static string? Validate(NodeConfig node, IEnumerable<KeyValuePair<string, string>> values)
     {
         foreach (var (key, value) in values)

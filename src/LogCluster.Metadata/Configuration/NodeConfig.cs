@@ -97,14 +97,12 @@ public sealed partial record NodeConfig
         $"Unknown configuration key {value.Key} ({value.Origin}); "
         + $"the nearest known key is {ConfigTable.Nearest(ConfigScope.Broker, value.Key)}.";
 
-    /// <summary>For tests and embedding: <c>name=value</c> pairs.</summary>
+    /// <summary>Creates a configuration from names and values, for tests and embedding.</summary>
     public static NodeConfig Of(params IEnumerable<(string Key, string Value)> values) =>
         TryCreate(values.Select(pair => new ConfigValue(pair.Key, pair.Value, ConfigSource.StaticBroker, "given")), out var fault)
         ?? throw new ArgumentException(fault, nameof(values));
 
-    /// <summary>
-    /// The same static values with new dynamic ones: those of this node in <paramref name="own"/>, and those of all brokers.
-    /// </summary>
+    /// <summary>Returns a copy with new dynamic values: those of this node in <paramref name="own"/>, and those of all brokers.</summary>
     public NodeConfig WithDynamic(ImmutableSortedDictionary<string, string> own, ImmutableSortedDictionary<string, string> ofAllBrokers) =>
         ReferenceEquals(own, Own) && ReferenceEquals(ofAllBrokers, OfAllBrokers)
             ? this
@@ -114,7 +112,7 @@ public sealed partial record NodeConfig
                 OfAllBrokers = ofAllBrokers,
             };
 
-    /// <summary>The same values with another default for one key.</summary>
+    /// <summary>Returns a copy with another default for one key.</summary>
     /// <param name="origin">Why this node has that default, for messages.</param>
     public NodeConfig WithDefault(string key, string value, string origin) =>
         this with

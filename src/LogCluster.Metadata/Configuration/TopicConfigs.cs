@@ -63,7 +63,8 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     }
 
     /// <summary>
-    /// Null when every override is a valid value of a topic key, and no two contradict each other; otherwise one sentence.
+    /// Checks the settings of a topic. Null when every override is a valid value of a topic key, and no two contradict each other;
+    /// otherwise one sentence.
     /// </summary>
     public static string? Validate(NodeConfig node, IEnumerable<KeyValuePair<string, string?>> overrides)
     {
@@ -86,7 +87,8 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     private string? Contradiction()
     {
         if (MinCompactionLagMs > MaxCompactionLagMs)
-            return $"conflict topic config setting min.compaction.lag.ms ({MinCompactionLagMs}) > max.compaction.lag.ms ({MaxCompactionLagMs})";
+            return $"conflict topic config setting min.compaction.lag.ms ({MinCompactionLagMs}) "
+                + $"> max.compaction.lag.ms ({MaxCompactionLagMs})";
         if (!overrides.ContainsKey(ExchangeSettings.TypeKey) && overrides.Keys.FirstOrDefault(IsOfExchange) is { } stray)
             return $"{stray} needs an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
         if (ExchangeSettings.Of(this)?.Contradiction() is { } contradiction)

@@ -18,7 +18,7 @@ internal sealed class BrokerSessions
     /// <summary>A timer that runs later than this indicates that the controller was paused, not that the broker was silent.</summary>
     private const long LatenessMaxMs = 1_000;
 
-    /// <summary>After a later timer, the silence of other brokers may be a pause of the controller.</summary>
+    /// <summary>How late a timer may fire. After a later one, the silence of other brokers may be a pause of the controller.</summary>
     private const long PunctualityMs = 100;
 
     private readonly SortedDictionary<NodeId, BrokerSession> _sessions = [];
@@ -35,7 +35,7 @@ internal sealed class BrokerSessions
     /// </summary>
     public ImmutableSortedSet<NodeId> Unheard => [.. _sessions.Values.Where(session => !session.IsHeard).Select(session => session.Broker)];
 
-    /// <summary>When each of these was last heard from.</summary>
+    /// <summary>When the controller last heard from each broker that it is fencing.</summary>
     public ImmutableSortedDictionary<NodeId, long> LastContacts =>
         _sessions
             .Values.Where(session => session.IsBeingFenced)
@@ -179,7 +179,8 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     public long Epoch { get; } = epoch;
 
     /// <summary>
-    /// False while the session is only assumed, because this controller has just become leader or the broker has disconnected.
+    /// True once a heartbeat has confirmed the session. False while the session is only assumed, because this controller has just become
+    /// leader or the broker has disconnected.
     /// </summary>
     public bool IsHeard { get; set; }
 
@@ -193,7 +194,8 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     public FencingReason FencedFor { get; set; }
 
     /// <summary>
-    /// From now on the broker takes over no leadership, and every decision about one of its partitions removes it from the ISR.
+    /// Begins to fence the broker. From now on the broker takes over no leadership, and every decision about one of its partitions removes
+    /// it from the ISR.
     /// </summary>
     public void BeginFencing(FencingReason reason)
     {

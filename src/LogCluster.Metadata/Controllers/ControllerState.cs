@@ -12,7 +12,7 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal sealed class ControllerState
 {
-    /// <summary>More than a person reads. Older ones are forgotten.</summary>
+    /// <summary>How many unclean elections are remembered: more than a person reads. Older ones are forgotten.</summary>
     private const int UncleanElectionsMax = 1_000;
 
     private readonly ControllerDefaults _defaults;
@@ -48,7 +48,7 @@ internal sealed class ControllerState
         }
     }
 
-    /// <summary>With the current dynamic values.</summary>
+    /// <summary>The controller's settings, with the current dynamic values.</summary>
     public ControllerDefaults Defaults => _defaults.With(Image);
 
     public ClusterView View =>
@@ -89,7 +89,7 @@ internal sealed class ControllerState
         NextOffset = 0;
     }
 
-    /// <summary>Null when the epoch is that of the broker's registration (KIP-631).</summary>
+    /// <summary>Checks a broker's epoch; null when it is that of its registration (KIP-631).</summary>
     public ErrorCode? StaleEpoch(int broker, long epoch) =>
         Image.Brokers.TryGetValue(new NodeId(broker), out var registered) && registered.Epoch == epoch ? null : ErrorCode.StaleBrokerEpoch;
 }
@@ -110,7 +110,7 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
 
     public int ReplicationFactor => Config.DefaultReplicationFactor;
 
-    /// <summary>With the dynamic values that the image has for this node and for all brokers.</summary>
+    /// <summary>Returns a copy with the dynamic values that the image has for this node and for all brokers.</summary>
     public ControllerDefaults With(MetadataImage image) =>
         this with
         {

@@ -24,14 +24,17 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     /// <summary>The metadata.version of the cluster has records for tokens.</summary>
     public bool IsSupported { get; init; } = true;
 
-    /// <summary>Any user can ask for a search, so it must not compute the HMAC of each token. An entry ends with its record.</summary>
+    /// <summary>
+    /// Caches the fingerprint of each token. Any user can ask for a search, so it must not compute the HMAC of each token. An entry ends
+    /// with its record.
+    /// </summary>
     private static readonly ConditionalWeakTable<DelegationTokenRecord, Fingerprint> Fingerprints = [];
 
     private readonly string? _secretKey = SecretKeyOf(config);
 
     private static int RemovalsPerTurnMax => Knob.Of(1_000);
 
-    /// <summary>Null where tokens are disabled.</summary>
+    /// <summary>Returns the key that signs tokens; null where tokens are disabled.</summary>
     public static string? SecretKeyOf(NodeConfig config) => config.DelegationTokenSecretKey is { Length: > 0 } key ? key : null;
 
     public static Principal OwnerOf(CreateDelegationTokenRequest request, Principal requester) =>
@@ -96,7 +99,10 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = changed.ExpirationTimestamp }, [changed]);
     }
 
-    /// <summary>Null for an unknown HMAC. It compares hashes, so its time does not show how much of the HMAC was right.</summary>
+    /// <summary>
+    /// Finds the token with this HMAC. Null for an unknown HMAC. It compares hashes, so its time does not show how much of the HMAC was
+    /// right.
+    /// </summary>
     public DelegationTokenRecord? Find(ReadOnlyMemory<byte> hmac)
     {
         if (_secretKey is null)

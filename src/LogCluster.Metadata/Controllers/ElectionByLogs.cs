@@ -34,7 +34,7 @@ internal static class ElectionByLogs
         return new(default, records);
     }
 
-    /// <summary>Null for a partition that is not in doubt, or has to wait.</summary>
+    /// <summary>Elects the replica with the best log. Null for a partition that is not in doubt, or has to wait.</summary>
     /// <param name="waitsForAll">False at an operator's request: the best of the replicas that have reported leads.</param>
     public static PartitionChangeRecord? Elect(
         ClusterView view,

@@ -34,7 +34,7 @@ internal static class EligibleLeaders
         }
     }
 
-    /// <summary>Null when eligible leader replicas permit this change of a broker's values.</summary>
+    /// <summary>Checks a change of a broker's values against eligible leader replicas; null when they permit it.</summary>
     public static string? FaultOf(MetadataImage image, ConfigResource broker, SortedDictionary<string, string> values)
     {
         if (!IsEnabled(image))

@@ -13,11 +13,15 @@ public static class FeatureLevels
     public const string MetadataVersionName = MetadataVersions.FeatureName;
 
     /// <summary>
-    /// Not part of the metadata: the voters of the quorum define it. It is 0 where the configuration lists the voters (KIP-853).
+    /// The feature for voters that can change. It is not part of the metadata: the voters of the quorum define it. It is 0 where the
+    /// configuration lists the voters (KIP-853).
     /// </summary>
     public const string KRaftVersionName = "kraft.version";
 
-    /// <summary>At level 2 each transaction has an epoch of its own, and producing to a partition adds it (KIP-890).</summary>
+    /// <summary>
+    /// The feature for the protocol of transactions. At level 2 each transaction has an epoch of its own, and producing to a partition adds
+    /// it (KIP-890).
+    /// </summary>
     public const string TransactionVersionName = "transaction.version";
 
     public const short TransactionVersionMax = 2;
@@ -35,7 +39,10 @@ public static class FeatureLevels
 
     public const short KRaftVersionMax = 1;
 
-    /// <summary>Null if a node can work in a cluster with these levels; otherwise the failure that ends the node.</summary>
+    /// <summary>
+    /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
+    /// node.
+    /// </summary>
     public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
     {
         var unsupported = levels.Where(level => level.Value != 0 && !SupportedFeatures.Contains(level.Key, level.Value)).ToList();
@@ -57,8 +64,8 @@ public static class FeatureLevels
     }
 
     /// <summary>
-    /// Throws <see cref="FeatureLevelException"/> at a metadata.version whose records this node may misread. Other levels count only at the
-    /// end of the log, because a later record may change them.
+    /// Returns the record if this node can read what follows it. Throws <see cref="FeatureLevelException"/> at a metadata.version whose
+    /// records this node may misread. Other levels count only at the end of the log, because a later record may change them.
     /// </summary>
     public static IMetadataRecord Readable(IMetadataRecord record) =>
         record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
@@ -89,14 +96,17 @@ public static class FeatureLevels
         short From(short first, short level) => metadataVersion >= first ? level : (short)0;
     }
 
-    /// <summary>Null if a cluster of this metadata.version can have the level; otherwise the end of a sentence.</summary>
+    /// <summary>
+    /// Checks that a feature level and a metadata.version fit together. Null if a cluster of this metadata.version can have the level;
+    /// otherwise the end of a sentence.
+    /// </summary>
     public static string? UnmetNeedOf(string feature, short level, short metadataVersion) =>
         feature == ClusterView.EligibleLeaderReplicas && level > 0 && metadataVersion < MetadataVersions.EligibleLeaders
             ? $"needs {MetadataVersionName} {MetadataVersions.NameOf(MetadataVersions.EligibleLeaders)}"
             : null;
 }
 
-/// <summary>This node must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>
+/// <summary>Ends a node that must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>
 public sealed class FeatureLevelException(string message) : IOException(message);
 
 /// <summary>
@@ -104,7 +114,10 @@ public sealed class FeatureLevelException(string message) : IOException(message)
 /// </summary>
 internal static class BootstrapRecords
 {
-    /// <summary>Throws <see cref="FeatureLevelException"/> for a feature level that this node does not support.</summary>
+    /// <summary>
+    /// Returns the first records of a new cluster. Throws <see cref="FeatureLevelException"/> for a feature level that this node does not
+    /// support.
+    /// </summary>
     public static IReadOnlyList<IMetadataRecord> Of(ControllerDefaults defaults)
     {
         IReadOnlyList<IMetadataRecord> given = defaults.BootstrapRecords

@@ -46,7 +46,7 @@ public sealed class InternalTopic
 
     public string ReplicationKey => _configPrefix + ".replication.factor";
 
-    /// <summary>Null for the name of an ordinary topic.</summary>
+    /// <summary>Finds an internal topic by its name; null for the name of an ordinary topic.</summary>
     public static InternalTopic? Find(string name) => All.FirstOrDefault(topic => topic.Name == name);
 
     /// <summary>

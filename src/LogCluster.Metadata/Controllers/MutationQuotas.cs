@@ -13,7 +13,7 @@ internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
 {
     private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(() => new(), (account, nowMs) => account.FullAtMs <= nowMs);
 
-    /// <summary>Null for a request without a quota.</summary>
+    /// <summary>Returns how many partitions a request may create or delete; null for a request without a quota.</summary>
     public MutationAllowance? Open(MutatingClient? client)
     {
         if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
@@ -40,7 +40,7 @@ internal sealed class MutationAllowance(MutationAllowance.Account account, doubl
 
     private int DebtMs => (int)Math.Clamp(Math.Ceiling(account.FullAtMs - windowEndMs), 0, int.MaxValue);
 
-    /// <summary>Null if the change may be made.</summary>
+    /// <summary>Charges the partitions of one change; null if the change may be made.</summary>
     public Fault? Spend(int partitions)
     {
         var isRejected = retries && DebtMs > 0;

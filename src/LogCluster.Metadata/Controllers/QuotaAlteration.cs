@@ -48,7 +48,7 @@ public static class QuotaAlteration
         return new(response, records);
     }
 
-    /// <summary>Null if the entry names a valid entity.</summary>
+    /// <summary>Checks the entity of an entry; null if it is valid.</summary>
     public static string? FaultOfEntity(AlterClientQuotasRequest.EntryData entry)
     {
         if (entry.Entity.Find(part => !QuotaEntity.IsType(part.EntityType)) is { } unknown)

@@ -9,7 +9,8 @@ namespace LogCluster.Metadata.Controllers;
 internal static class ReplicaAssignment
 {
     /// <summary>
-    /// Null when the assignment is valid. <paramref name="replicaCount"/> is the number of replicas that the other partitions have.
+    /// Checks the replicas that a client names for a partition. Null when the assignment is valid. <paramref name="replicaCount"/> is the
+    /// number of replicas that the other partitions have.
     /// </summary>
     public static Fault? FaultOf(MetadataImage image, IReadOnlyList<int> replicas, int? replicaCount = null)
     {

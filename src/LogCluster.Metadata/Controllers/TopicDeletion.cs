@@ -40,7 +40,7 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         return new(_response, records);
     }
 
-    /// <summary>Each result comes where the request first names its topic, by name or by id.</summary>
+    /// <summary>Sorts the results by where the request first names their topics, by name or by id.</summary>
     private List<DeleteTopicsResponse.DeletableTopicResult> InOrderOf(DeleteTopicsRequest request)
     {
         var places = new Dictionary<(string? Name, Uuid Id), int>();

@@ -12,7 +12,7 @@ public static class TopicNames
     /// <summary>The topic of the cluster metadata. Only the quorum writes to it.</summary>
     public const string Metadata = "__cluster_metadata";
 
-    /// <summary>Null when the name is valid; otherwise an error message.</summary>
+    /// <summary>Checks the name of a topic. Null when the name is valid; otherwise an error message.</summary>
     public static string? FaultOf(string name)
     {
         if (name.Length == 0)

@@ -11,11 +11,11 @@ public sealed record CredentialsImage
 {
     public static CredentialsImage Empty { get; } = new();
 
-    /// <summary>By user, and by <see cref="ScramMechanism.Code"/>. Each user has at least one.</summary>
+    /// <summary>The SCRAM credentials, by user and by <see cref="ScramMechanism.Code"/>. Each user has at least one.</summary>
     public ImmutableSortedDictionary<string, ImmutableSortedDictionary<sbyte, ScramCredential>> Users { get; private init; } =
         ImmutableSortedDictionary.Create<string, ImmutableSortedDictionary<sbyte, ScramCredential>>(StringComparer.Ordinal);
 
-    /// <summary>By token id. A token may have expired before the controller removes it.</summary>
+    /// <summary>The delegation tokens, by id. A token may have expired before the controller removes it.</summary>
     public ImmutableSortedDictionary<string, DelegationTokenRecord> Tokens { get; private init; } =
         ImmutableSortedDictionary.Create<string, DelegationTokenRecord>(StringComparer.Ordinal);
 

@@ -30,7 +30,7 @@ public static class DirectoryIds
             _ => Unassigned,
         };
 
-    /// <summary>False for a directory that the broker has lost.</summary>
+    /// <summary>Says whether a replica in this directory can work. False for a directory that the broker has lost.</summary>
     public static bool IsOnline(Uuid id, ImmutableArray<Uuid> online) =>
         id == Unassigned || id == Migrating || (id != Lost && (online.IsEmpty || online.Contains(id)));
 }

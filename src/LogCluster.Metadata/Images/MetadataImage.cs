@@ -79,7 +79,7 @@ public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<
     /// <summary>True for a topic in which the cluster stores its own state.</summary>
     public bool IsInternal => IsNameOfInternal(Name);
 
-    /// <summary>Only coordinators write to these topics.</summary>
+    /// <summary>True for the topics that only coordinators write to.</summary>
     public static bool IsNameOfInternal(string name) => name is "__consumer_offsets" or "__transaction_state" or "__share_group_state";
 }
 

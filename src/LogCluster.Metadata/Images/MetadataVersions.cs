@@ -41,7 +41,10 @@ public static class MetadataVersions
         return index < 0 ? null : (short)(Oldest + index);
     }
 
-    /// <summary>Null if the cluster has this level; otherwise UNSUPPORTED_VERSION with the way out.</summary>
+    /// <summary>
+    /// Checks that the cluster's metadata.version allows something. Null if the cluster has this level; otherwise UNSUPPORTED_VERSION with
+    /// the way out.
+    /// </summary>
     public static Fault? Require(this MetadataImage image, short level, string ability) =>
         image.MetadataVersion >= level
             ? null

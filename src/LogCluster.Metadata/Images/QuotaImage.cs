@@ -31,7 +31,7 @@ public sealed class QuotaImage
 
     public bool IsEmpty => _rates.IsEmpty;
 
-    /// <summary>Always in the same order.</summary>
+    /// <summary>All quotas, always in the same order.</summary>
     public IEnumerable<Quota> All =>
         _rates
             .Select(pair => new Quota(pair.Key.Entity, pair.Key.Key, pair.Value))

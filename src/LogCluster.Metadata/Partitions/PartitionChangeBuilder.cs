@@ -47,7 +47,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         return IsEmpty(record) ? null : record;
     }
 
-    /// <summary>Null when nothing changes.</summary>
+    /// <summary>Returns the record for all changes of the partition; null when nothing changes.</summary>
     public PartitionChangeRecord? Build()
     {
         if (CompletedReassignment.Of(Replicas, AddingReplicas, RemovingReplicas, InSyncReplicas) is { } completed)
@@ -142,8 +142,8 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         (InSyncReplicas.Contains(replica) || (InSyncReplicas.Count == 0 && _eligible.Contains(replica))) && CanLead(replica);
 
     /// <summary>
-    /// When no replica is known to be complete, a replica leads that was complete before it crashed (KIP-966). A replica on a new disk has
-    /// no records and cannot lead, because its old directory is gone.
+    /// Finds the leader of last resort. When no replica is known to be complete, a replica leads that was complete before it crashed
+    /// (KIP-966). A replica on a new disk has no records and cannot lead, because its old directory is gone.
     /// </summary>
     private NodeId? LastKnownLeader()
     {
@@ -201,7 +201,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             .Where(replica => Replicas.Contains(replica) && !inSync.Contains(replica) && !(hasLeader && _eligible.Contains(replica)));
     }
 
-    /// <summary>Without a leader it is the only in-sync replica: the last leader left the ISR that way.</summary>
+    /// <summary>
+    /// The current leader, or the last one. Without a leader it is the only in-sync replica: the last leader left the ISR that way.
+    /// </summary>
     private NodeId? LastLeader =>
         old.Leader != NodeId.None ? old.Leader
         : old.LastKnownEligibleLeaderReplicas.IsEmpty && old.InSyncReplicas is [var only] ? only
@@ -275,7 +277,8 @@ internal enum Election
 internal readonly record struct CompletedReassignment(List<NodeId> Replicas, List<NodeId> InSync)
 {
     /// <summary>
-    /// Null when no reassignment is in progress, or while a remaining replica is not in sync: the old replicas are needed until then.
+    /// Returns the partition's replicas once its reassignment can end. Null when no reassignment is in progress, or while a remaining
+    /// replica is not in sync: the old replicas are needed until then.
     /// </summary>
     public static CompletedReassignment? Of(
         IReadOnlyList<NodeId> replicas,

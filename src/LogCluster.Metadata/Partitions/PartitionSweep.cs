@@ -15,7 +15,10 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
     /// </summary>
     public const int RecordsMax = 10_000;
 
-    /// <summary>For work that the next decision continues. That decision may begin with a record of the broker.</summary>
+    /// <summary>
+    /// The limit of records in one decision. For work that the next decision continues. That decision may begin with a record of the
+    /// broker.
+    /// </summary>
     private static int RecordsPerTurnMax => Knob.Of(RecordsMax, min: 2);
 
     /// <summary>

@@ -36,7 +36,10 @@ internal sealed class ReplicaPlacer
         _firstRack = _racks.Count > 0 ? random.Next(_racks.Count) : 0;
     }
 
-    /// <summary>Null when a partition with this replication factor can be placed; otherwise an error in Kafka's words.</summary>
+    /// <summary>
+    /// Checks a replication factor against the brokers. Null when a partition with this replication factor can be placed; otherwise an
+    /// error in Kafka's words.
+    /// </summary>
     public string? FaultOf(int factor)
     {
         if (factor <= 0)

@@ -23,7 +23,7 @@ public abstract class DuplexStream : Stream
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
-    /// <summary>Only the alert after a failed handshake is written this way.</summary>
+    /// <summary>Writes without waiting. Only the alert after a failed handshake is written this way.</summary>
     public override void Write(byte[] buffer, int offset, int count) => _ = WriteAsync(buffer.AsSpan(offset, count).ToArray()).AsTask();
 
     public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();

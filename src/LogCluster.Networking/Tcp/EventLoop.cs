@@ -139,7 +139,7 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void OnCallbackStarting() => (_hasStartedCallback, _callbackStartedMs) = (true, Environment.TickCount64);
 
-    /// <summary>False while another thread polls.</summary>
+    /// <summary>Polls the sockets; false while another thread does.</summary>
     private bool TryPoll()
     {
         if (Interlocked.Exchange(ref _isPolling, true))
@@ -177,8 +177,8 @@ internal sealed class EventLoop : SynchronizationContext
     private bool IsIdle => Volatile.Read(ref _activeThreads) == 1 && _isPolling;
 
     /// <summary>
-    /// More threads than processors help only while the others are blocked. Otherwise they only cost memory: each may decompress a large
-    /// batch.
+    /// Gets another thread for the work that waits. More threads than processors help only while the others are blocked. Otherwise they
+    /// only cost memory: each may decompress a large batch.
     /// </summary>
     private void WakeOrAddThread(int stuckChecks)
     {
@@ -212,7 +212,7 @@ internal sealed class EventLoop : SynchronizationContext
     {
         private readonly List<ManualResetEventSlim> _alarms = [];
 
-        /// <summary>False after the timeout.</summary>
+        /// <summary>Sleeps until it is woken; false after the timeout.</summary>
         public bool TrySleep(TimeSpan timeout) => TrySleep(() => true, timeout);
 
         /// <summary>A thread that makes the condition false and then calls <see cref="TryWakeOne"/> cannot be missed.</summary>

@@ -15,7 +15,9 @@ internal sealed class FrameSender(IByteTransport transport)
     /// <summary>Room for many responses to producers.</summary>
     private const int ChunkBytesMin = 16 * 1024;
 
-    /// <summary>For smaller regions, two copies cost less than the setup of sendfile.</summary>
+    /// <summary>
+    /// The smallest region that is sent with sendfile(2). For smaller regions, two copies cost less than the setup of sendfile.
+    /// </summary>
     private const int SendFileBytesMin = 32 * 1024;
 
     /// <summary>
@@ -26,7 +28,7 @@ internal sealed class FrameSender(IByteTransport transport)
     private int _filled;
     private long _sentBytes;
 
-    /// <summary>Can be read from any thread.</summary>
+    /// <summary>The bytes sent so far. It can be read from any thread.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
     /// <param name="hasMore">The end of the frame may wait for the next one.</param>

@@ -10,7 +10,10 @@ internal interface IByteTransport : IDisposable
 {
     const int NotReady = -1;
 
-    /// <summary>Never waits. Returns the number of bytes, <see cref="NotReady"/>, or 0 when the peer has closed the connection.</summary>
+    /// <summary>
+    /// Receives what has arrived, and never waits. Returns the number of bytes, <see cref="NotReady"/>, or 0 when the peer has closed the
+    /// connection.
+    /// </summary>
     int Receive(Span<byte> destination);
 
     /// <summary>Completes, but never fails, when another <see cref="Receive"/> is worthwhile, whatever the last one returned.</summary>

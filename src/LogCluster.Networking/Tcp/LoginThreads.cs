@@ -8,7 +8,7 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 public static class LoginThreads
 {
-    /// <summary>Each connection has one entry at most.</summary>
+    /// <summary>The work that waits for a thread. Each connection has one entry at most.</summary>
     private static readonly Queue<Action> Queue = new();
     private static readonly int ThreadsMax = Math.Clamp(Environment.ProcessorCount / 2, 1, 8);
 
@@ -16,8 +16,8 @@ public static class LoginThreads
     private static int _threadCount;
 
     /// <summary>
-    /// For callers that no limit of connections bounds: one at a time may use the threads. One that is cancelled before its turn costs
-    /// nothing, and gets <see cref="OperationCanceledException"/>.
+    /// Runs work when its turn has come. For callers that no limit of connections bounds: one at a time may use the threads. One that is
+    /// cancelled before its turn costs nothing, and gets <see cref="OperationCanceledException"/>.
     /// </summary>
     public static async Task<T> TakeTurnAsync<T>(Func<Task<T>> work, CancellationToken cancellation)
     {

@@ -28,7 +28,7 @@ internal sealed class ReadAhead(IByteTransport transport, int bufferBytes = 16 *
         return received;
     }
 
-    /// <summary>As <see cref="IByteTransport.Receive"/>.</summary>
+    /// <summary>Receives as <see cref="IByteTransport.Receive"/> does, but first from the bytes that were read ahead.</summary>
     public int Receive(Span<byte> destination)
     {
         if (IsEmpty)

@@ -18,7 +18,10 @@ internal sealed class Readiness : IValueTaskSource
 
     public bool IsSignalledForever => _isSignalledForever;
 
-    /// <summary>Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the others.</summary>
+    /// <summary>
+    /// Waits until the socket is ready. Always gives up the thread, also after a signal, so that a busy socket cannot keep it from the
+    /// others.
+    /// </summary>
     public ValueTask WaitAsync()
     {
         _wait.Reset();

@@ -73,7 +73,9 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
         }
     }
 
-    /// <summary>Throws <see cref="SocketException"/> or <see cref="OperationCanceledException"/>.</summary>
+    /// <summary>
+    /// Connects to one numeric address. Throws <see cref="SocketException"/> or <see cref="OperationCanceledException"/>.
+    /// </summary>
     private protected abstract Task<IFrameChannel> ConnectAsync(IPEndPoint endPoint, CancellationToken cancellation);
 
     private protected abstract ISocketTransport TransportOf(Socket connected);

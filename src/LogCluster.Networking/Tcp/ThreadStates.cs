@@ -11,7 +11,7 @@ internal sealed class ThreadStates
 
     public void RemoveCurrent() => _files.TryRemove(Environment.CurrentManagedThreadId, out _);
 
-    /// <summary>False also when the kernel does not say.</summary>
+    /// <summary>Says whether the threads are all blocked in the kernel. False also when the kernel does not say.</summary>
     /// <param name="countMin">With fewer threads, one is still starting.</param>
     public bool AreAllAsleep(int countMin)
     {

@@ -140,7 +140,9 @@ internal sealed class TlsTransport : IByteTransport
             throw new LoginException("The client does not speak TLS: it needs security.protocol SSL or SASL_SSL.");
         }
 
-        /// <summary>After an arrival the stream above lacks bytes only at the end of the connection.</summary>
+        /// <summary>
+        /// Reports the end of the stream. After an arrival the stream above lacks bytes only at the end of the connection.
+        /// </summary>
         public override int Read(byte[] buffer, int offset, int count) => 0;
 
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

@@ -14,7 +14,10 @@ public static partial class FirstUsers
 {
     public const string Key = "logcluster.initial.scram.users";
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence, which quotes nothing of the text.</summary>
+    /// <summary>
+    /// Reads the first users of a cluster, and returns the records of their credentials. Throws <see cref="BrokerConfigurationException"/>
+    /// with one plain sentence, which quotes nothing of the text.
+    /// </summary>
     /// <param name="text">Entries, separated by semicolons, commas or white space.</param>
     public static List<IMetadataRecord> Parse(string? text, string source)
     {

@@ -26,7 +26,7 @@ public sealed class NodeAuthentication
 
     private const string ClientAuthKey = "ssl.client.auth";
 
-    /// <summary>For the large frames of all connections to one listener that have not logged in.</summary>
+    /// <summary>The memory for the large frames of all connections to one listener that have not logged in.</summary>
     private const long LoginBytesMax = 8 << 20;
 
     private readonly SecuritySettings _settings;
@@ -38,7 +38,7 @@ public sealed class NodeAuthentication
         StringComparer.Ordinal
     );
 
-    /// <summary>Null for a plain listener.</summary>
+    /// <summary>The TLS and SASL of each listener, by its name; null for a plain listener.</summary>
     private volatile ImmutableSortedDictionary<string, ListenerSecurity?> _listeners = ImmutableSortedDictionary.Create<
         string,
         ListenerSecurity?
@@ -72,7 +72,7 @@ public sealed class NodeAuthentication
 
     internal ClientSecurity ToControllers { get; private set; } = ClientSecurity.None;
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>Prepares TLS for an HTTP listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public TlsServer OpenHttps() => Explained(HttpListener, () =>
         {
             var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
@@ -169,7 +169,7 @@ public sealed class NodeAuthentication
 
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 
-    /// <summary>Without an authorizer the pages ask for no login.</summary>
+    /// <summary>Returns the HTTP listener if strangers can read all its pages. Without an authorizer the pages ask for no login.</summary>
     private string[] UnguardedHttp()
     {
         if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.AuthorizerClassName is not null)

@@ -58,7 +58,9 @@ public readonly struct Access
     /// <summary>The node has no authorizer, or the caller is a super user.</summary>
     public bool IsUnlimited { get; }
 
-    /// <summary>Only such a caller counts as a node of the cluster, whatever its requests claim.</summary>
+    /// <summary>
+    /// True for a caller with CLUSTER_ACTION. Only such a caller counts as a node of the cluster, whatever its requests claim.
+    /// </summary>
     public bool IsNode => Allows(AclOperation.ClusterAction, Resource.Cluster);
 
     private AclSet? Acls => _authorizer.Image?.Acls.Set;
@@ -74,7 +76,7 @@ public readonly struct Access
     public bool AllowsAll(AclOperation operation, ResourceType type) =>
         IsUnlimited || _authorizer.Policy!.AllowsAll(Acls, _caller, operation, type);
 
-    /// <summary>Null if the operation is allowed.</summary>
+    /// <summary>Checks an operation, and audits a denial; null if it is allowed.</summary>
     public Fault? Check(AclOperation operation, Resource resource)
     {
         if (IsUnlimited)
@@ -87,8 +89,8 @@ public readonly struct Access
     }
 
     /// <summary>
-    /// The same for a topic that a request names by name or by id. An unknown id fails here, because its topic could appear before the
-    /// handler looks. Clients need UNKNOWN_TOPIC_ID to retry, but a caller without any topic does not learn which ids exist.
+    /// Checks an operation on a topic that a request names by name or by id. An unknown id fails here, because its topic could appear
+    /// before the handler looks. Clients need UNKNOWN_TOPIC_ID to retry, but a caller without any topic does not learn which ids exist.
     /// </summary>
     public Fault? CheckTopic(AclOperation operation, bool byId, Uuid id, string? name)
     {

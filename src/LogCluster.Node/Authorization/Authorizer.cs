@@ -13,7 +13,10 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 
     public AuditLog Audit => audit;
 
-    /// <summary>Null until the metadata is newer than the start of this node: older ACLs may allow what has been revoked.</summary>
+    /// <summary>
+    /// The metadata whose ACLs are in force. Null until the metadata is newer than the start of this node: older ACLs may allow what has
+    /// been revoked.
+    /// </summary>
     public MetadataImage? Image
     {
         get => _image;

@@ -55,7 +55,9 @@ public sealed partial class BrokerLifecycle(
     /// <summary>The epoch of this broker's registration; -1 before it.</summary>
     public long BrokerEpoch => Volatile.Read(ref _brokerEpoch);
 
-    /// <summary>Until this process has registered, the marker of a clean stop keeps the previous broker epoch.</summary>
+    /// <summary>
+    /// The broker epoch for the marker of a clean stop. Until this process has registered, it is the previous one.
+    /// </summary>
     public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
 
     /// <summary>
@@ -184,7 +186,7 @@ public sealed partial class BrokerLifecycle(
         }
     }
 
-    /// <summary>After a silence this broker must first catch up with the metadata.</summary>
+    /// <summary>Lets requests pass the gate. After a silence this broker must first catch up with the metadata.</summary>
     private async Task ConfirmAsync()
     {
         if (Gate.IsInDoubt)

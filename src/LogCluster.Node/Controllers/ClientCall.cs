@@ -37,11 +37,11 @@ public readonly record struct ClientCall(Caller Caller, string? ClientId, short 
         };
     }
 
-    /// <summary>Null if the envelope has no address of IPv4 or IPv6.</summary>
+    /// <summary>Returns the client's address from an envelope; null if it has none of IPv4 or IPv6.</summary>
     public static string? HostOf(EnvelopeRequest envelope) =>
         envelope.ClientHostAddress.Length is 4 or 16 ? new IPAddress(envelope.ClientHostAddress.Span).ToString() : null;
 
-    /// <summary>Null if the principal is missing or malformed.</summary>
+    /// <summary>Returns the client from an envelope; null if its principal is missing or malformed.</summary>
     public static Caller? CallerOf(EnvelopeRequest envelope, string host)
     {
         var reader = new WireReader(envelope.RequestPrincipal ?? default);

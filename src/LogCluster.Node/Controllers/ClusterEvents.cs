@@ -25,7 +25,9 @@ internal sealed partial class ClusterEvents(
     /// <summary>Changes within this time share a line.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Without a majority nothing is committed, and a stop must not wait for that.</summary>
+    /// <summary>
+    /// How long an event waits for its commit. Without a majority nothing is committed, and a stop must not wait for that.
+    /// </summary>
     private static readonly TimeSpan CommitMax = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Held during a comparison, so that no event is logged twice.</summary>

@@ -38,7 +38,7 @@ public sealed class ControllerClient(
             machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6))
         );
 
-    /// <summary>For a topic that this broker creates in its own name.</summary>
+    /// <summary>Creates topics in this broker's own name.</summary>
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
 
@@ -177,19 +177,19 @@ public sealed class ControllerClient(
     public Task<RemoveRaftVoterResponse> RemoveVoterAsync(RemoveRaftVoterRequest request, ClientCall call) =>
         ForwardAsync(request, call, response => response.ErrorCode, local => local.RemoveVoterAsync(request));
 
-    /// <summary>For the controller on this node, which wants to become a voter.</summary>
+    /// <summary>Asks the leader to make the controller on this node a voter.</summary>
     public Task<AddRaftVoterResponse> JoinVotersAsync(AddRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.AddVoterAsync(request));
 
-    /// <summary>For the controller on this node, to remove the voter that it was with another directory.</summary>
+    /// <summary>Asks the leader to remove the voter that this node's controller was with another directory.</summary>
     public Task<RemoveRaftVoterResponse> LeaveVotersAsync(RemoveRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.RemoveVoterAsync(request));
 
-    /// <summary>Only for the controller on this node, which received the request.</summary>
+    /// <summary>Updates a voter's addresses through the controller on this node, which received the request.</summary>
     public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) =>
         RunHereAsync(local => local.UpdateVoterAsync(request));
 
-    /// <summary>For the controller on this node, which is a voter.</summary>
+    /// <summary>Tells the leader the addresses of this node's controller, which is a voter.</summary>
     public Task<UpdateRaftVoterResponse> UpdateOwnVoterAsync(UpdateRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.UpdateVoterAsync(request));
 

@@ -36,7 +36,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
     public void OnControllerBack() => _isControllerGone = false;
 
-    /// <summary>This broker has the current metadata.</summary>
+    /// <summary>Lets waiting requests pass, because this broker has the current metadata.</summary>
     public void Confirm()
     {
         Volatile.Write(ref _confirmedAt, time.GetTimestamp());

@@ -22,7 +22,10 @@ public sealed class MetadataCache(
     Action<MetadataImage, IReadOnlyCollection<Uuid>> publish
 ) : IStateMachine
 {
-    /// <summary>After this long the node is cut off from the quorum: otherwise a change arrives within one fetch.</summary>
+    /// <summary>
+    /// How long a wait for a change of the metadata may take. After this long the node is cut off from the quorum: otherwise a change
+    /// arrives within one fetch.
+    /// </summary>
     private static readonly TimeSpan BehindMax = TimeSpan.FromSeconds(3);
 
     private readonly OffsetMonitor _published = new(time);
@@ -39,7 +42,10 @@ public sealed class MetadataCache(
     /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
     public ImmutableSortedDictionary<string, short> Features => _features;
 
-    /// <summary>The same for users: brokers log in to the controller of this node before its own broker is registered.</summary>
+    /// <summary>
+    /// The newest users and tokens, also before the first image is published: brokers log in to the controller of this node before its own
+    /// broker is registered.
+    /// </summary>
     public CredentialsImage Credentials => _credentials;
 
     /// <summary>Completes when the first image is published.</summary>

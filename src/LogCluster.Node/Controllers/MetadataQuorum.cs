@@ -205,7 +205,7 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// This node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.
+    /// Describes this node as a voter. Its addresses come from its listeners or, if those name no host, from the configured voters.
     /// </summary>
     private static Voter OwnVoter(NodeSettings settings, ReplicaKey self) =>
         new(

@@ -22,7 +22,10 @@ internal sealed partial class QuorumEvents(
     private readonly TimeSpan _electionMax = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs + (2 * timers.ElectionTimeoutMs));
     private readonly TimeSpan _interval = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs);
 
-    /// <summary>Without a controller the next look comes soon, so that a new one ends the silence at once.</summary>
+    /// <summary>
+    /// The time between two looks at a quorum without a leader. Without a controller the next look comes soon, so that a new one ends the
+    /// silence at once.
+    /// </summary>
     private readonly TimeSpan _silentInterval = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs / 10.0);
     private long _lookedAt = time.GetTimestamp();
     private LeaderEpoch? _led;

@@ -22,7 +22,9 @@ public sealed class StopCheck(
     ILogger logger
 )
 {
-    /// <summary>For the active controller to respond, and then for this node to apply what it has committed.</summary>
+    /// <summary>
+    /// How long the check waits for the active controller to respond, and then for this node to apply what it has committed.
+    /// </summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);

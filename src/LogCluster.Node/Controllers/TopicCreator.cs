@@ -12,7 +12,7 @@ namespace LogCluster.Node.Controllers;
 /// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
 public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
 {
-    /// <summary>For the request of a client.</summary>
+    /// <summary>Creates the topics that a client asks for.</summary>
     public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
         controller.CreateTopicsAsync(Completed(request), call);
 
@@ -31,7 +31,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
             : controller.CreateTopicsAsync(request);
     }
 
-    /// <summary>For a topic that this broker needs itself. The metadata shows the result.</summary>
+    /// <summary>Creates a topic that this broker needs itself. The metadata shows the result.</summary>
     public async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
     {
         try

@@ -29,6 +29,6 @@ public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeR
     /// <summary>Other nodes have taken over these partitions.</summary>
     public abstract void OnMoved(PartitionList partitions);
 
-    /// <summary>These partitions are loaded, with this number of objects in them.</summary>
+    /// <summary>Called when these partitions are loaded, with the number of objects in them.</summary>
     public abstract void OnLoaded(PartitionList partitions, int count, Duration duration);
 }

@@ -21,7 +21,7 @@ public sealed class CoordinatorTopic(
 {
     private volatile string? _reported;
 
-    /// <summary>Null if it cannot be created now; the client will retry.</summary>
+    /// <summary>Returns the topic, and creates it if it is missing. Null if it cannot be created now; the client will retry.</summary>
     public async Task<TopicImage?> FindOrCreateAsync()
     {
         if (metadata.Current.FindTopic(kind.Name) is { } found)

@@ -21,7 +21,9 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
 
     public bool IsStopped => _stop.IsCancellationRequested;
 
-    /// <summary>By the newest metadata: <see cref="NodeId.None"/> without a leader, null for a partition that does not exist.</summary>
+    /// <summary>
+    /// Returns the leader by the newest metadata: <see cref="NodeId.None"/> without one, and null for a partition that does not exist.
+    /// </summary>
     public NodeId? LeaderOf(TopicPartition partition) =>
         replication.Image.FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
 
@@ -65,7 +67,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         return results;
     }
 
-    /// <summary>The same for one partition.</summary>
+    /// <summary>Runs a call at the leader of one partition, here or on another broker.</summary>
     /// <param name="unreachable">The result if the leader is unknown or does not respond.</param>
     public async Task<TResult> CallAsync<TResult>(
         TopicPartition? partition,
@@ -86,7 +88,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         }
     }
 
-    /// <summary>Throws <see cref="IOException"/> if the leader does not respond in time.</summary>
+    /// <summary>Sends a request to a leader. Throws <see cref="IOException"/> if the leader does not respond in time.</summary>
     public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
         NodeId leader,
         IRequest<TRequest, TResponse> request,

@@ -20,7 +20,7 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
     /// <summary>Set once this broker is registered.</summary>
     public ControllerClient? Controller { get; set; }
 
-    /// <summary>Null while no controller responds.</summary>
+    /// <summary>Returns a producer id that was never used; null while no controller responds.</summary>
     public async ValueTask<long?> TryNextAsync()
     {
         var failures = _failures;

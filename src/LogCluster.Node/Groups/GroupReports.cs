@@ -31,7 +31,7 @@ public sealed class GroupReports
         return (isUnknown ? ErrorCode.GroupIdNotFound : ErrorCode.CoordinatorLoadInProgress, []);
     }
 
-    /// <summary>Null while groups are being loaded.</summary>
+    /// <summary>Samples the groups for the metrics; null while groups are being loaded.</summary>
     public async Task<GroupFigures?> FiguresAsync(int groupsMax) =>
         await ListAsync() is { ErrorCode: ErrorCode.None, Groups: var listed }
             ? new(

@@ -44,7 +44,7 @@ internal sealed class LagHistory
         }
     }
 
-    /// <summary>Empty unless the caller may see every topic in the totals.</summary>
+    /// <summary>Returns the past totals of a group's lag. Empty unless the caller may see every topic in the totals.</summary>
     public List<GroupNotes.Lag> Of(string group, Func<string, bool> isVisible)
     {
         lock (_byGroup)

@@ -51,7 +51,7 @@ public sealed class LogLevels
     public IEnumerable<(string Logger, string Level)> All =>
         [(Root, NameOf(_root)), .. Areas.Select(area => (NameOf(area), NameOf(LevelOf(area))))];
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>Reads the configured levels. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static LogLevels From(NodeConfig config)
     {
         var levels = new LogLevels();
@@ -87,7 +87,7 @@ public sealed class LogLevels
     private static (string Name, LogLevel Level) Find(string name) =>
         Array.Find(Names, known => known.Name.Equals(name, StringComparison.OrdinalIgnoreCase));
 
-    /// <summary>False for a level that does not exist. The logger must exist.</summary>
+    /// <summary>Changes the level of a logger. False for a level that does not exist. The logger must exist.</summary>
     public bool TrySet(string logger, string level)
     {
         var known = Find(level);

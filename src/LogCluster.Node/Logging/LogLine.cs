@@ -22,7 +22,7 @@ public static class LogLine
         : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..]
         : name;
 
-    /// <summary>Without line breaks and other control characters: names that clients choose may have them.</summary>
+    /// <summary>Removes line breaks and other control characters, which names that clients choose may have.</summary>
     public static string Printable(string text)
     {
         if (!text.Any(char.IsControl))

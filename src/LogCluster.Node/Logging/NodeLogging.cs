@@ -27,7 +27,10 @@ public sealed class NodeLogging
     {
         private readonly RepeatedEvents _repeated = new(output, time);
 
-        /// <summary>Each of these names another loss or is for the audit, and its source already limits how often it repeats.</summary>
+        /// <summary>
+        /// True for the events that are logged however often they repeat. Each of these names another loss or is for the audit, and its
+        /// source already limits how often it repeats.
+        /// </summary>
         private static bool IsNeverLeftOut(EventId eventId) =>
             eventId.Id is EventIds.UnexpectedFailure or EventIds.CommittedRecordsLost or EventIds.AccessDenied or EventIds.ChangeMade;
 

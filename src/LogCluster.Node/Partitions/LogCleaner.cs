@@ -21,7 +21,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
 
     private const long FailureIntervalMs = 600_000;
 
-    /// <summary>No wait is longer, whatever the settings say. The cleaner then looks at them again.</summary>
+    /// <summary>The longest wait of the cleaner, whatever the settings say. It then looks at them again.</summary>
     private const double PauseMsMax = 3_600_000;
 
     private readonly Lock _lock = new();
@@ -130,7 +130,9 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         return null;
     }
 
-    /// <summary>Null if the log needs no compaction, or cannot have one now.</summary>
+    /// <summary>
+    /// Returns the part of a log that is due for compaction. Null if the log needs no compaction, or cannot have one now.
+    /// </summary>
     private CompactionRange? DueRangeOf(Partition partition, long nowMs) =>
         partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false }
         && !_busy.Contains(partition)
@@ -140,7 +142,9 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
             ? range
             : null;
 
-    /// <summary>Null also for a log that cannot be read. The others do not wait for it.</summary>
+    /// <summary>
+    /// Finds the part of a log that can be compacted. Null also for a log that cannot be read. The others do not wait for it.
+    /// </summary>
     private CompactionRange? FindRange(Partition partition, long nowMs)
     {
         try

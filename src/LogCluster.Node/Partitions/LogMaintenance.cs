@@ -37,7 +37,8 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly Dictionary<Partition, PartitionUpkeep> _upkeeps = [];
 
     /// <summary>
-    /// Each partition is here at most once: a deadline of next week must not stay behind when an earlier one takes its place.
+    /// The partitions, by their next deadline. Each partition is here at most once: a deadline of next week must not stay behind when an
+    /// earlier one takes its place.
     /// </summary>
     private readonly SortedSet<PartitionUpkeep> _queue = new(Comparer<PartitionUpkeep>.Create((a, b) => a.Place.CompareTo(b.Place)));
     private readonly CancellationTokenSource _stop = new();
@@ -143,7 +144,7 @@ public sealed partial class LogMaintenance : IDisposable
             _queue.Add(upkeep);
     }
 
-    /// <summary>False when more partitions are due than one turn handles.</summary>
+    /// <summary>Does the upkeep that is due. False when more partitions are due than one turn handles.</summary>
     private bool TryCatchUp()
     {
         var nowMs = NowMs;

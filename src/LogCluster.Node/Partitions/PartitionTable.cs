@@ -72,12 +72,12 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     private long NowMs => context.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>In order of topic and partition.</summary>
+    /// <summary>The partitions on this node, in order of topic and partition.</summary>
     public IReadOnlyList<Partition> All => [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
 
     public int Count => _byName.Count;
 
-    /// <summary>For counts and sums: sorting 10,000 partitions takes milliseconds.</summary>
+    /// <summary>The partitions in no order, for counts and sums: sorting 10,000 of them takes milliseconds.</summary>
     public IEnumerable<Partition> Unordered => _byName.Select(entry => entry.Value);
 
     public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
@@ -155,8 +155,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     /// <summary>
-    /// If the replica comes to this node, its log is created in the log directory with this id. Lasts as long as the topic, or until the
-    /// node stops.
+    /// Chooses the directory for a replica that is not here yet. If the replica comes to this node, its log is created in the log directory
+    /// with this id. Lasts as long as the topic, or until the node stops.
     /// </summary>
     public void PreferDirectory(TopicPartition partition, Uuid directory)
     {
@@ -253,7 +253,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             LeaderRecoveryState = placed.LeaderRecoveryState,
         };
 
-    /// <summary>Null when its log may be in a directory that is offline.</summary>
+    /// <summary>Opens or creates the replica of a partition. Null when its log may be in a directory that is offline.</summary>
     private Partition? Add(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
     {
         if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self), NowMs))
@@ -336,8 +336,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);
 
     /// <summary>
-    /// False for the log of a former topic of this name. A log that lost its <c>partition.metadata</c> belongs to the current topic, as in
-    /// Kafka, unless it has a leader epoch that this topic has not reached.
+    /// Decides whether a log on the disk belongs to this topic. False for the log of a former topic of this name. A log that lost its
+    /// <c>partition.metadata</c> belongs to the current topic, as in Kafka, unless it has a leader epoch that this topic has not reached.
     /// </summary>
     private bool TryAdopt(PartitionLog log, Uuid topicId, PartitionImage placed)
     {

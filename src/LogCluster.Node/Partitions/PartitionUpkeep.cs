@@ -23,7 +23,7 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 
     public Partition Partition => partition;
 
-    /// <summary>Its key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
+    /// <summary>The partition's key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
     public (long DueMs, long Order) Place { get; set; } = (LogUpkeep.Never, -1);
 
     /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>

@@ -66,7 +66,7 @@ public static class TopicSettings
         };
     }
 
-    /// <summary>Null for <c>producer</c>, which keeps each batch as its producer compressed it.</summary>
+    /// <summary>Reads <c>compression.type</c>. Null for <c>producer</c>, which keeps each batch as its producer compressed it.</summary>
     private static CompressionCodec? CodecOf(string? name) =>
         name switch
         {

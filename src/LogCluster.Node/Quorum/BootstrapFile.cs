@@ -35,7 +35,9 @@ public static class BootstrapFile
         file.Complete();
     }
 
-    /// <summary>For a cluster that has begun, and so hardly needs the file any more: null also if the file is damaged.</summary>
+    /// <summary>
+    /// Reads the records for a cluster that has begun, and so hardly needs them any more. Null if the file is missing or damaged.
+    /// </summary>
     public static IReadOnlyList<IMetadataRecord>? TryRead(IDisk disk, string directory, QuorumRecords format)
     {
         try
@@ -48,7 +50,10 @@ public static class BootstrapFile
         }
     }
 
-    /// <summary>Null if there are none. Throws <see cref="InvalidDataException"/> with one plain sentence if it is damaged.</summary>
+    /// <summary>
+    /// Reads the first records of a new cluster. Null if there are none. Throws <see cref="InvalidDataException"/> with one plain sentence
+    /// if it is damaged.
+    /// </summary>
     public static IReadOnlyList<IMetadataRecord>? Read(IDisk disk, string directory, QuorumRecords format) =>
         ReadFile(disk, Path.Combine(directory, Name), format)
         ?? (ReadFile(disk, Path.Combine(directory, FirstSnapshot), format) is [_, ..] records ? records : null);

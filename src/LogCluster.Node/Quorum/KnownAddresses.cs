@@ -31,7 +31,7 @@ public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<str
 
     public static string Name(string host, int port) => new PeerAddress(host, port).ToString();
 
-    /// <summary>Null if the file is missing or damaged.</summary>
+    /// <summary>Reads the addresses that this node last knew; null if the file is missing or damaged.</summary>
     public static KnownAddresses? Read(IDisk disk, string directory) =>
         disk.TryReadHint(Path.Combine(directory, FileName))?.Split('\n') is [var own, var controllers, ""]
             ? new KnownAddresses(ConfigDefinition.SplitList(own), ConfigDefinition.SplitList(controllers))
@@ -45,7 +45,7 @@ public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<str
 
     public bool HasOwnAddressOf(KnownAddresses other) => Own.Intersect(other.Own, StringComparer.OrdinalIgnoreCase).Any();
 
-    /// <summary>Throws <see cref="IOException"/>.</summary>
+    /// <summary>Replaces the file with these addresses. Throws <see cref="IOException"/>.</summary>
     public void Write(IDisk disk, string directory)
     {
         var (path, text) = (Path.Combine(directory, FileName), $"{string.Join(',', Own)}\n{string.Join(',', Controllers)}\n");

@@ -390,7 +390,9 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
     /// <summary>Old versions do not name the replica that a request is for.</summary>
     private ReplicaKey Addressee(int voterId, Uuid directoryId) => voterId < 0 ? self : new ReplicaKey(new NodeId(voterId), directoryId);
 
-    /// <summary>For a log without records Kafka sends epoch 0, where this code has none.</summary>
+    /// <summary>
+    /// Returns the epoch of a log's end as a request has it. For a log without records Kafka sends epoch 0, where this code has none.
+    /// </summary>
     private static int EpochToWire(OffsetAndEpoch end) => Math.Max(0, end.Epoch.Value);
 
     private static OffsetAndEpoch EndFromWire(long offset, int epoch) =>

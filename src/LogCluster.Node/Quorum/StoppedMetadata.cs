@@ -10,7 +10,10 @@ namespace LogCluster.Node.Quorum;
 /// <summary>Reads the metadata of a stopped node: its newest snapshot and all records after it, committed or not.</summary>
 public static class StoppedMetadata
 {
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence for a record that this version does not know.</summary>
+    /// <summary>
+    /// Builds the metadata image from the files of a stopped node. Throws <see cref="InvalidDataException"/> with one plain sentence for a
+    /// record that this version does not know.
+    /// </summary>
     public static MetadataImage Read(PartitionLog log, SnapshotStore snapshots)
     {
         var builder = new MetadataImageBuilder();

@@ -14,7 +14,7 @@ namespace LogCluster.Node.Quorum;
 /// <param name="self">This node as a voter.</param>
 public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter self, TimeProvider time)
 {
-    /// <summary>For requests without a timeout.</summary>
+    /// <summary>The timeout of requests that name none.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(30);
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);

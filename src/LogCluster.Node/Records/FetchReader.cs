@@ -127,9 +127,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             target.Signal(WaitOutcome.Interrupted);
     }
 
-    /// <summary>
-    /// At the end of a fetch in a session: lets the partitions rest whose next read would tell neither side anything new.
-    /// </summary>
+    /// <summary>Lets the partitions of a session rest whose next read would tell neither side anything new.</summary>
     public void RestCaughtUpTargets(FetchRound round)
     {
         foreach (var (target, partition, read) in round.Reads)

@@ -20,7 +20,9 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
     /// </summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>Errors are results of single partitions. The caller disposes the round.</summary>
+    /// <summary>
+    /// Reads the targets, and waits for more as the options say. Errors are results of single partitions. The caller disposes the round.
+    /// </summary>
     public async ValueTask<FetchRound> FetchAsync(Client client, FetchOptions options, FetchTargets targets)
     {
         var allowedBytes = node.Quotas.FetchBytesMax(client);

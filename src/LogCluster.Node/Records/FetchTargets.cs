@@ -142,10 +142,10 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
 
     public FetchKey Key { get; } = key;
 
-    /// <summary>From the last request that named the partition.</summary>
+    /// <summary>Where to read, as the last request that named the partition says.</summary>
     public FetchPosition Wanted { get; set; } = wanted;
 
-    /// <summary>As the last read found it, which saves the next one the look-up.</summary>
+    /// <summary>The replica that the last read found, which saves the next one the look-up.</summary>
     internal Partition? Partition { get; set; }
 
     public long FetchOffset => Wanted.Offset;

@@ -10,7 +10,9 @@ namespace LogCluster.Node.Records;
 /// </summary>
 public sealed class PartitionFinder(NodeId self, PartitionTable partitions, MetadataCache metadata)
 {
-    /// <summary>Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.</summary>
+    /// <summary>
+    /// Returns the replica of a partition on this node. Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.
+    /// </summary>
     public Partition? Find(in TopicKey topic, int index) =>
         topic.IsById ? partitions.Find(topic.Id, index) : partitions.Find(topic.Name, index);
 

@@ -31,10 +31,12 @@ internal sealed class ProducedTransaction
     /// <summary>The reason to refuse all partitions of the request.</summary>
     public ProduceResult? Refusal { get; private set; }
 
-    /// <summary>False when every batch may be appended at once.</summary>
+    /// <summary>True if the coordinator must be asked before the batches may be appended.</summary>
     public bool MustVerify { get; private set; }
 
-    /// <summary>Null for a call without transactional batches. Leaves out the batches that are refused already.</summary>
+    /// <summary>
+    /// Finds the transaction of a call. Null for a call without transactional batches. Leaves out the batches that are refused already.
+    /// </summary>
     public static ProducedTransaction? Find(ProduceCall call, PartitionFinder partitions, LiveConfig config)
     {
         ProducedTransaction? found = null;
@@ -121,7 +123,9 @@ internal sealed class ProducedTransaction
             partition.Transactions.ExpectRetry(_producer.ProducerId, _producer.ProducerEpoch, baseSequence);
     }
 
-    /// <summary>Null for a partition that knows the transaction, or a batch outside of it.</summary>
+    /// <summary>
+    /// Returns the coordinator's response for a partition. Null for a partition that knows the transaction, or a batch outside of it.
+    /// </summary>
     public Verification? VerificationOf(TopicPartition partition) =>
         _verifications.TryGetValue(partition, out var verification) ? verification : null;
 }

@@ -27,7 +27,9 @@ public sealed class RackAwareReplicas(NodeId leader, MetadataCache metadata)
             var other => throw new BrokerConfigurationException($"{Key} is {other}; only {RackAware} and {LeaderOnly} are supported."),
         };
 
-    /// <summary>Null if the consumer should read from the leader, which is this node.</summary>
+    /// <summary>
+    /// Chooses the replica for a consumer in this rack. Null if the consumer should read from the leader, which is this node.
+    /// </summary>
     internal NodeId? Choose(string rack, IReadOnlyList<ReplicaView> replicas)
     {
         var image = metadata.Current;

@@ -22,7 +22,7 @@ public sealed record RecordContext(
     TimeProvider Time
 )
 {
-    /// <summary>Null if the client may do this to the topic. It uses the current ACLs, and audits a denial.</summary>
+    /// <summary>Checks by the current ACLs whether the client may do this to the topic; null if it may. A denial is audited.</summary>
     public Fault? CheckAccess(in Client client, AclOperation operation, in TopicKey topic) =>
         Authorizer.AccessOf(client).CheckTopic(operation, topic.IsById, topic.Id, topic.Name);
 

@@ -61,7 +61,9 @@ public sealed class RecordMetrics(Meter meter, TopicLabels topics)
 /// </summary>
 public sealed class TopicLabels(int topicsMax)
 {
-    /// <summary>No topic has this name: Kafka allows letters, digits, '.', '_' and '-'.</summary>
+    /// <summary>
+    /// The label that the topics beyond the limit share. No topic has this name: Kafka allows letters, digits, '.', '_' and '-'.
+    /// </summary>
     public const string Others = "(others)";
 
     private readonly ConcurrentDictionary<string, string> _known = new(StringComparer.Ordinal);

@@ -141,7 +141,7 @@ public sealed partial class DirectoryMoves(
         }
     }
 
-    /// <summary>Also when the disk is full: the other partitions there need the space.</summary>
+    /// <summary>Ends a move that has failed. Also when the disk is full: the other partitions there need the space.</summary>
     private void End(Partition partition, LogMove move, Exception fault)
     {
         // The replica may have been deleted meanwhile, or has another target now.

@@ -79,7 +79,10 @@ internal sealed class FetcherSession
         }
     }
 
-    /// <summary>After the response to a complete request. A leader may decline to keep a session; then every request is complete.</summary>
+    /// <summary>
+    /// Takes the session id from the response to a complete request. A leader may decline to keep a session; then every request is
+    /// complete.
+    /// </summary>
     public void OnStarted(int sessionId) => (_id, _epoch, _isDenied) = (sessionId, sessionId == 0 ? FullEpoch : 1, sessionId == 0);
 
     /// <summary>The leader does not know the session, or not in this state: the next request starts another one.</summary>

@@ -104,7 +104,9 @@ public sealed class NodeReplication : IDisposable
     /// <summary>Where this node reaches another broker; null when the metadata does not say.</summary>
     public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
 
-    /// <summary>Must be called before the partitions apply the image: they ask which brokers may join the ISR.</summary>
+    /// <summary>
+    /// Takes the brokers from a new image. Must be called before the partitions apply the image: they ask which brokers may join the ISR.
+    /// </summary>
     public void Apply(MetadataImage image) => _brokers.Image = image;
 
     /// <summary>Reports the replica's directory to the controller.</summary>

@@ -500,13 +500,13 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
 
     public Backoff Backoff => backoff;
 
-    /// <summary>Of the last fetch, answered or not.</summary>
+    /// <summary>The offset of the last fetch, answered or not.</summary>
     public long FetchOffset { get; set; } = -1;
 
-    /// <summary>After the last response it had every committed record.</summary>
+    /// <summary>True if the replica had every committed record after the last response.</summary>
     public bool IsCaughtUp { get; set; }
 
-    /// <summary>Its log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
+    /// <summary>True if the replica's log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
     public bool HasFailed { get; set; }
 
     /// <summary>When the log last named the failure that goes on; null after a success.</summary>

@@ -109,14 +109,14 @@ internal sealed class ReplicaFetchers(
         return fetcher;
     }
 
-    /// <summary>The same in every process, unlike the hash code of a string.</summary>
+    /// <summary>Chooses the fetcher of a partition. The choice is the same in every process, unlike the hash code of a string.</summary>
     private int IndexOf(TopicPartition partition)
     {
         var hash = partition.Topic.Aggregate(17u, (sum, letter) => unchecked((sum * 31) + letter));
         return (int)(unchecked((hash * 31) + (uint)partition.Partition) % (uint)_fetchersPerSource);
     }
 
-    /// <summary>After this no fetcher writes to a log.</summary>
+    /// <summary>Stops all fetchers, after which none of them writes to a log.</summary>
     public async Task StopAsync()
     {
         List<ReplicaFetcher> fetchers;

@@ -17,7 +17,9 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
 
     public NodeId Source => source;
 
-    /// <summary>Throws <see cref="IOException"/>. The caller disposes the response.</summary>
+    /// <summary>
+    /// Sends the next fetch of the session to the leader. Throws <see cref="IOException"/>. The caller disposes the response.
+    /// </summary>
     public Task<BrokerResponse<FetchResponse>> FetchAsync(FetcherSession session)
     {
         var request = new FetchRequest

@@ -67,7 +67,7 @@ public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : 
 /// </summary>
 internal sealed class Backoff(TimeProvider time, TimeSpan max)
 {
-    /// <summary>About the time in which a new leader learns that it is one.</summary>
+    /// <summary>The first pause: about the time in which a new leader learns that it is one.</summary>
     private static readonly TimeSpan First = TimeSpan.FromMilliseconds(25);
 
     private TimeSpan _next = First;

@@ -8,10 +8,10 @@ namespace LogCluster.Node.Runtime;
 /// </summary>
 public readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, long HeldBytes) : IDisposable
 {
-    /// <summary>About the memory of one partition of a request, with its decoded part, its watch and its result.</summary>
+    /// <summary>An estimate of the memory for one partition of a request, with its decoded part, its watch and its result.</summary>
     public const int PartitionBytes = 512;
 
-    /// <summary>About the memory of a request without partitions.</summary>
+    /// <summary>An estimate of the memory for a request without partitions.</summary>
     private const int RequestBytes = 2_048;
 
     /// <summary>A client whose machine is gone closes nothing. Only a response shows that, and clients retry after an early one.</summary>

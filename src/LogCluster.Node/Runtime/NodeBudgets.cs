@@ -81,10 +81,14 @@ public sealed record NodeBudgets(
 /// <param name="OpenFilesMax">Files and sockets together.</param>
 public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
 {
-    /// <summary>For HTTP, connections to other nodes, and files that are open for a moment.</summary>
+    /// <summary>
+    /// The file descriptors that are kept free for HTTP, connections to other nodes, and files that are open for a moment.
+    /// </summary>
     private const int OpenFilesReserved = 128;
 
-    /// <summary>Enough for some hundred brokers, each of which has a few connections to each other node.</summary>
+    /// <summary>
+    /// The most connections that are reserved for nodes: enough for some hundred brokers, each of which has a few to each other node.
+    /// </summary>
     private const int ConnectionsShareMax = 4_096;
 
     /// <summary>Logs and connections get half of the open files each, so neither can use up what the other needs.</summary>

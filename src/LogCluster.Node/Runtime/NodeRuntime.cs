@@ -20,10 +20,10 @@ public sealed record NodeRuntime(
     NodeAuthentication Authentication
 )
 {
-    /// <summary>For the listener between brokers.</summary>
+    /// <summary>Opens connections to the listener between brokers.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
 
-    /// <summary>For the first listener of the controllers.</summary>
+    /// <summary>Opens connections to the first listener of the controllers.</summary>
     public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());
 
     /// <summary>Milliseconds since 1970.</summary>

@@ -6,7 +6,10 @@ namespace LogCluster.Node.Settings;
 /// <summary>Reads the settings of Kafka's StandardAuthorizer (KIP-801).</summary>
 public static class AuthorizerSettings
 {
-    /// <summary>Null without an authorizer. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads the settings of the authorizer. Null without an authorizer. Throws <see cref="BrokerConfigurationException"/> with one plain
+    /// sentence.
+    /// </summary>
     public static AccessPolicy? PolicyOf(NodeConfig config)
     {
         if (config.AuthorizerClassName is not { Length: > 0 } name)

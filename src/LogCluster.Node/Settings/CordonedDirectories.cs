@@ -16,7 +16,9 @@ public static class CordonedDirectories
 
     private static IEnumerable<string> Trimmed(string[] paths) => paths.Select(path => Path.TrimEndingDirectorySeparator(path));
 
-    /// <summary>Null if a node with this configuration may have the value; otherwise one plain sentence.</summary>
+    /// <summary>
+    /// Checks a value of <c>cordoned.log.dirs</c>. Null if a node with this configuration may have the value; otherwise one plain sentence.
+    /// </summary>
     public static string? FaultOf(string? value, NodeConfig config)
     {
         var cordoned = ConfigDefinition.SplitList(value ?? "");

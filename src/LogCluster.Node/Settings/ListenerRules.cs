@@ -9,7 +9,9 @@ internal static class ListenerRules
     private const string MapKey = "listener.security.protocol.map";
     private const string InterBrokerKey = "inter.broker.listener.name";
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads the security protocol of each listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// </summary>
     public static SortedDictionary<string, SecurityProtocol> ReadProtocols(NodeConfig config)
     {
         var protocols = new SortedDictionary<string, SecurityProtocol>(StringComparer.Ordinal);
@@ -30,7 +32,7 @@ internal static class ListenerRules
         return protocols;
     }
 
-    /// <summary>Null if they fit; otherwise one plain sentence.</summary>
+    /// <summary>Checks that the listeners fit together; null if they do, otherwise one plain sentence.</summary>
     public static string? FaultOf(NodeSettings node, NodeConfig config) =>
         OfProtocols(node, config)
             .Concat(OfRoles(node))

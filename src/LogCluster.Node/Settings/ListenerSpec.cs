@@ -7,23 +7,28 @@ namespace LogCluster.Node.Settings;
 /// <summary>An entry of <c>listeners</c> or <c>advertised.listeners</c>: NAME://host:port.</summary>
 public sealed record ListenerSpec(string Name, PeerAddress Address)
 {
-    /// <summary>False for all addresses: a node can listen on them, but no client can connect to them.</summary>
+    /// <summary>
+    /// True if the listener has a host that a client could connect to. False for all addresses: a node can listen on them, but no client
+    /// can connect to them.
+    /// </summary>
     public bool NamesHost => Address.Host.Length > 0 && !IsOnAnyAddress;
 
     /// <summary>True for 0.0.0.0 and for [::].</summary>
     public bool IsOnAnyAddress => Numeric is { } address && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
 
-    /// <summary>Null for a host name, and for none.</summary>
+    /// <summary>The host as a numeric address; null for a host name, and for none.</summary>
     public IPAddress? Numeric => IPAddress.TryParse(Address.Host, out var address) ? address : null;
 
     public static bool IsLoopback(string host) =>
         host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
 
-    /// <summary>False for what cannot be a name or an address, such as a variable that no shell has replaced.</summary>
+    /// <summary>
+    /// Checks the characters of a host. False for what cannot be a name or an address, such as a variable that no shell has replaced.
+    /// </summary>
     public static bool IsHost(string host) =>
         host.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '_' or ':' or '%');
 
-    /// <summary>Null if the list is invalid; <paramref name="fault"/> is then one plain sentence.</summary>
+    /// <summary>Reads a list of listeners. Null if the list is invalid; <paramref name="fault"/> is then one plain sentence.</summary>
     public static IReadOnlyList<ListenerSpec>? TryParseList(string key, string[] entries, out string? fault)
     {
         var specs = new List<ListenerSpec>();

@@ -78,7 +78,10 @@ public sealed record NodeSettings(
                 .Select(spec => new VoterEndpoint(spec.Name, spec.Address.Host, (ushort)spec.Address.Port)),
         ];
 
-    /// <summary>False if a controller listener accepts any address and no advertised listener names one.</summary>
+    /// <summary>
+    /// True if other nodes can be told a host for each controller listener. False if a controller listener accepts any address and no
+    /// advertised listener names one.
+    /// </summary>
     public bool NamesControllerHosts => ControllerListeners.All(listener => Configured(listener).NamesHost);
 
     /// <summary>True if this node alone decides on the cluster id, so it may format an empty directory itself.</summary>
@@ -114,7 +117,10 @@ public sealed record NodeSettings(
     public ListenerSpec Configured(ListenerSpec listener) =>
         Advertised.FirstOrDefault(advertised => advertised.Name == listener.Name) ?? listener;
 
-    /// <summary>Without a host it is the name of the machine, as in Kafka, unless <c>controller.quorum.voters</c> knows better.</summary>
+    /// <summary>
+    /// Returns the address that others are told for a listener. Without a host it is the name of the machine, as in Kafka, unless
+    /// <c>controller.quorum.voters</c> knows better.
+    /// </summary>
     private ListenerSpec AdvertisedOf(ListenerSpec listener)
     {
         var spec = Configured(listener);
@@ -144,7 +150,9 @@ public sealed record NodeSettings(
     public static string FullPathOf(string directory, string baseDirectory) =>
         Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads and checks the settings of a node. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// </summary>
     public static NodeSettings From(NodeConfig config, string baseDirectory)
     {
         var roles = config.ProcessRoles;

@@ -26,7 +26,9 @@ public sealed record QuorumSettings(
     /// <summary><c>controller.quorum.auto.join.enable</c>: a controller that is no voter asks to become one.</summary>
     public bool JoinsByItself { get; init; }
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads and checks the settings of the quorum. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// </summary>
     public static QuorumSettings From(NodeConfig config) =>
         new(
             [.. config.ControllerListenerNames.Select(name => name.ToUpperInvariant())],

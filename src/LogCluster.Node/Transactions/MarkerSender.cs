@@ -18,7 +18,7 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
 {
     private const short WriteTxnMarkersVersion = 2;
 
-    /// <summary>About the time in which a new leader learns that it is one.</summary>
+    /// <summary>The first pause before a retry: about the time in which a new leader learns that it is one.</summary>
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(25);
 
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
@@ -29,7 +29,10 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
     /// </summary>
     private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
 
-    /// <summary>Never fails. A new coordinator sends the markers again, so it does not matter if this node ends first.</summary>
+    /// <summary>
+    /// Begins to send the markers of a transaction. Never fails. A new coordinator sends the markers again, so it does not matter if this
+    /// node ends first.
+    /// </summary>
     public async void Send(PendingMarkers pending, TransactionCoordinator coordinator)
     {
         var key = (pending.Shard, pending.CoordinatorEpoch, pending.DecisionEndOffset);

@@ -19,7 +19,7 @@ internal sealed class FieldContext(MessageSchema message, StructSchema owner, Fi
 
     public string ElementType => CSharpType.OfElement(Message, Schema);
 
-    /// <summary>For error texts, such as FetchRequest.FetchTopic.TopicId.</summary>
+    /// <summary>The name of the field for error texts, such as FetchRequest.FetchTopic.TopicId.</summary>
     public string QualifiedName { get; } =
         ReferenceEquals(owner, message.Body) ? $"{message.Name}.{schema.Name}" : $"{message.Name}.{owner.Name}.{schema.Name}";
 

@@ -11,7 +11,7 @@ internal sealed record FieldSchema
 
     public VersionRange Nullable { get; init; } = VersionRange.None;
 
-    /// <summary>As written in the schema; null for the default of the type.</summary>
+    /// <summary>The default as it is written in the schema; null for the default of the type.</summary>
     public string? Default { get; init; }
 
     /// <summary>Whether the value may be lost in versions without the field.</summary>

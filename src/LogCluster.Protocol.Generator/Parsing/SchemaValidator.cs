@@ -64,7 +64,7 @@ internal static class SchemaValidator
         }
     }
 
-    /// <summary>With empty elements, a few bytes could request a million objects.</summary>
+    /// <summary>Refuses arrays whose elements may be empty. With empty elements, a few bytes could request a million objects.</summary>
     private static void ValidateElementSizes(MessageSchema message, List<SchemaError> errors)
     {
         foreach (var field in message.Structs.Concat([message.Body]).SelectMany(type => type.Fields).Where(field => field.Type.IsArray))

@@ -24,8 +24,8 @@ public static class GroupRecordFrame
     }
 
     /// <summary>
-    /// Null unless <paramref name="key"/> is exactly one key of a known type. <see cref="WireError.UnsupportedVersion"/> means a type of
-    /// another release, whose records must be skipped.
+    /// Decodes the key of a coordinator's record. Null unless <paramref name="key"/> is exactly one key of a known type.
+    /// <see cref="WireError.UnsupportedVersion"/> means a type of another release, whose records must be skipped.
     /// </summary>
     public static IGroupRecordKey? ReadKey(ReadOnlyMemory<byte> key, out WireError error)
     {
@@ -37,7 +37,10 @@ public static class GroupRecordFrame
         return reader.Failed ? null : read;
     }
 
-    /// <summary>Null unless <paramref name="value"/> is exactly one value of this type in a known version.</summary>
+    /// <summary>
+    /// Decodes the value of a coordinator's record. Null unless <paramref name="value"/> is exactly one value of this type in a known
+    /// version.
+    /// </summary>
     public static IGroupRecordValue? ReadValue(GroupRecordType type, ReadOnlyMemory<byte> value, out short version, out WireError error)
     {
         var reader = new WireReader(value);

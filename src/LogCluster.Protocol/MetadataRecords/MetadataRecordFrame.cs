@@ -18,7 +18,9 @@ public static class MetadataRecordFrame
         record.Write(writer, version);
     }
 
-    /// <summary>Null unless <paramref name="value"/> is exactly one record of a known type and version.</summary>
+    /// <summary>
+    /// Decodes a metadata record. Null unless <paramref name="value"/> is exactly one record of a known type and version.
+    /// </summary>
     public static IMetadataRecord? Read(ReadOnlyMemory<byte> value, out short version, out WireError error)
     {
         var reader = new WireReader(value);

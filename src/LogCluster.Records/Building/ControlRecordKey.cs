@@ -7,7 +7,9 @@ public readonly record struct ControlRecordKey(ControlRecordType Type, short Ver
 {
     public const int SizeBytes = 2 * sizeof(short);
 
-    /// <summary>False when the key is too short. Additional bytes of a later version are ignored.</summary>
+    /// <summary>
+    /// Decodes the key of a control record. False when the key is too short. Additional bytes of a later version are ignored.
+    /// </summary>
     public static bool TryRead(NullableBytes key, out ControlRecordKey read)
     {
         read = default;
@@ -56,7 +58,7 @@ public readonly record struct EndTransactionMarker(bool IsCommit, int Coordinato
     private const short ValueVersion = 0;
     private const int ValueSizeBytes = sizeof(short) + sizeof(int);
 
-    /// <summary>False for other control records, and when the value is too short.</summary>
+    /// <summary>Decodes a transaction marker. False for other control records, and when the value is too short.</summary>
     public static bool TryRead(in RecordView record, out EndTransactionMarker marker)
     {
         marker = default;

@@ -13,7 +13,9 @@ public sealed class ByteBuffer(int capacityBytes = 4096) : IDisposable
 
     public void Clear() => Length = 0;
 
-    /// <summary>At least <paramref name="sizeBytesMin"/> writable bytes after the written ones; valid until the next call.</summary>
+    /// <summary>
+    /// Returns at least <paramref name="sizeBytesMin"/> writable bytes after the written ones; they are valid until the next call.
+    /// </summary>
     public Span<byte> GetSpan(int sizeBytesMin)
     {
         if (_array.Length - Length < sizeBytesMin)

@@ -6,7 +6,9 @@ public static class CodecSupport
     /// <summary>The largest assigned codec id plus one.</summary>
     public const int CodecCount = (int)CompressionCodec.Zstd + 1;
 
-    /// <summary>Null when the codec can be used; otherwise the reason, as a sentence for the client and the log.</summary>
+    /// <summary>
+    /// Checks the codec of a batch. Null when the codec can be used; otherwise the reason, as a sentence for the client and the log.
+    /// </summary>
     public static string? FindProblem(CompressionCodec codec) =>
         (uint)codec < CodecCount ? null : $"Compression codec {(int)codec} is not assigned.";
 

@@ -15,8 +15,8 @@ public abstract class Decompressor : IDisposable
     public abstract CompressionCodec Codec { get; }
 
     /// <summary>
-    /// False once the stream has shown a form that only some clients read: several streams in a row, or bytes after the end.
-    /// Kafka accepts these, and librdkafka's consumers stop at them.
+    /// True if every client can read this stream. False once the stream has shown a form that only some clients read: several streams in a
+    /// row, or bytes after the end. Kafka accepts these, and librdkafka's consumers stop at them.
     /// </summary>
     public bool IsPortable { get; protected set; }
 

@@ -66,10 +66,10 @@ internal static unsafe partial class Lz4Native
 [StructLayout(LayoutKind.Sequential)]
 internal struct Lz4Preferences
 {
-    /// <summary>4 is 64 KiB, as in Kafka.</summary>
+    /// <summary>The code for the size of a block: 4 is 64 KiB, as in Kafka.</summary>
     public int BlockSizeId;
 
-    /// <summary>1 is independent, the only mode that Kafka reads.</summary>
+    /// <summary>Whether blocks depend on each other: 1 is independent, the only mode that Kafka reads.</summary>
     public int BlockMode;
 
     public int ContentChecksumFlag;

@@ -19,7 +19,10 @@ internal static class SnappyBlock
     private const int Literal = 0;
     private const int ShortCopy = 1;
 
-    /// <summary>Above this, the tag of a literal has the number of bytes in which its length follows.</summary>
+    /// <summary>
+    /// The largest length that the tag of a literal holds itself. Above this, the tag of a literal has the number of bytes in which its
+    /// length follows.
+    /// </summary>
     private const int ShortLiteralMax = 59;
 
     /// <summary>Reads the uncompressed length; false when it is malformed or larger than the block can expand to.</summary>
@@ -115,7 +118,10 @@ internal static class SnappyFraming
 
     private static ReadOnlySpan<byte> Magic => [0x82, (byte)'S', (byte)'N', (byte)'A', (byte)'P', (byte)'P', (byte)'Y', 0];
 
-    /// <summary>No block length has these bytes, so another header can be recognised in place of a length.</summary>
+    /// <summary>
+    /// True if the bytes begin with the header of a stream. No block length has these bytes, so another header can be recognised in place
+    /// of a length.
+    /// </summary>
     public static bool StartsWithHeader(ReadOnlySpan<byte> source) => source.Length >= HeaderSizeBytes && source.StartsWith(Magic);
 
     public static bool IsReadable(ReadOnlySpan<byte> header) => BinaryPrimitives.ReadInt32BigEndian(header[VersionAt..]) >= Version;

@@ -109,7 +109,7 @@ public readonly ref struct NullableBytes
 
     public bool IsNull => !HasValue;
 
-    /// <summary>Empty for null.</summary>
+    /// <summary>The bytes; empty for null.</summary>
     public ReadOnlySpan<byte> Span { get; }
 
     /// <summary>A copy of the bytes, or null.</summary>

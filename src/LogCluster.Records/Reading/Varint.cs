@@ -12,7 +12,9 @@ internal static class Varint
     public const int Int32SizeBytesMax = 5;
     public const int Int64SizeBytesMax = 10;
 
-    /// <summary>False when the varint is incomplete or too long; the position is then undefined.</summary>
+    /// <summary>
+    /// Reads a varint, and moves the position behind it. False when the varint is incomplete or too long; the position is then undefined.
+    /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static bool TryRead(ReadOnlySpan<byte> data, ref int position, out int value)
     {

@@ -45,7 +45,7 @@ public sealed record BatchValidationOptions
     /// <summary>Whether <c>cleanup.policy</c> contains <c>compact</c>, which needs a key in each record.</summary>
     public bool RequiresKeys { get; init; }
 
-    /// <summary>For tests: a lower floor, which is reached faster.</summary>
+    /// <summary>Lets tests set a lower floor, which is reached faster.</summary>
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;
 
     /// <summary>

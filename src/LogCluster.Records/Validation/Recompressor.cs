@@ -36,7 +36,10 @@ internal static class Recompressor
         return new ValidatedBatch(rented.AsMemory(0, length), rented, header, walk, options.TimestampType);
     }
 
-    /// <summary>False as soon as the output is too large, so that a decompression bomb is never written.</summary>
+    /// <summary>
+    /// Writes the records of a batch with another codec. False as soon as the output is too large, so that a decompression bomb is never
+    /// written.
+    /// </summary>
     private static bool TryWriteRecords(
         in RecordBatchView batch,
         CompressionCodec target,

@@ -47,7 +47,10 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
         }
     }
 
-    /// <summary>Each partition at most once, with its newest proposal: the controller answers partition by partition.</summary>
+    /// <summary>
+    /// Takes the proposals for the next request. It has each partition at most once, with its newest proposal: the controller answers
+    /// partition by partition.
+    /// </summary>
     private List<(Partition Partition, InSyncProposal Proposal)> NextProposals()
     {
         var (partitions, seen) = (new List<Partition>(), new HashSet<Partition>());
@@ -68,7 +71,7 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
         return batch;
     }
 
-    /// <summary>False when some proposals have to be sent again.</summary>
+    /// <summary>Sends proposals to the controller. False when some proposals have to be sent again.</summary>
     private async Task<bool> SendAsync(List<(Partition Partition, InSyncProposal Proposal)> batch)
     {
         if (batch.Count == 0)

@@ -16,12 +16,14 @@ internal class InSyncRules : DivergenceRules
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);
 
     /// <summary>
-    /// With fewer members than required nothing is committed, so that an ISR that shrank under a leader loses nothing (KIP-966).
+    /// Says whether the high watermark may move. With fewer members than required nothing is committed, so that an ISR that shrank under a
+    /// leader loses nothing (KIP-966).
     /// </summary>
     public virtual bool MayCommit(int memberCount, int minInSync) => memberCount >= minInSync;
 
     /// <summary>
-    /// While a proposal is open, either ISR may be in force: the controller may elect a leader from one or the other (KIP-497).
+    /// Says whether a broker counts as a member of the ISR. While a proposal is open, either ISR may be in force: the controller may elect
+    /// a leader from one or the other (KIP-497).
     /// </summary>
     public virtual bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
         isCommitted || pending?.Contains(broker) == true;

@@ -56,7 +56,7 @@ public sealed class InSyncProposal(
     /// <summary>The version that the change is based on: the controller rejects the proposal when another change came first.</summary>
     public int PartitionEpoch => partitionEpoch;
 
-    /// <summary>In ascending order, the leader included.</summary>
+    /// <summary>The members in ascending order, the leader included.</summary>
     public ImmutableArray<InSyncMember> Members => members;
 
     public bool Contains(NodeId broker)

@@ -30,8 +30,9 @@ public sealed class LeaderAppends
     private ErrorCode NoLeader => _partition.IsOffline ? ErrorCode.KafkaStorageError : ErrorCode.NotLeaderOrFollower;
 
     /// <summary>
-    /// Null when the batch may be appended at once. For the first batch of a transaction the coordinator has to verify that the partition
-    /// belongs to it. The caller then passes the guard to <see cref="Append(Memory{byte}, short, short, VerificationGuard?)"/>.
+    /// Prepares the append of a transactional batch. Null when the batch may be appended at once. For the first batch of a transaction the
+    /// coordinator has to verify that the partition belongs to it. The caller then passes the guard to <see cref="Append(Memory{byte},
+    /// short, short, VerificationGuard?)"/>.
     /// </summary>
     public VerificationGuard? StartVerification(ReadOnlySpan<byte> records)
     {
@@ -186,7 +187,8 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// As in Kafka, the answer has the log start offset when the records are at fault, and not when their encoding or the log is.
+    /// Builds the result for a batch that was refused. As in Kafka, the answer has the log start offset when the records are at fault, and
+    /// not when their encoding or the log is.
     /// </summary>
     private ProduceResult Refuse(ErrorCode error, string? message = null)
     {

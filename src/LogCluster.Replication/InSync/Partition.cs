@@ -114,7 +114,10 @@ public sealed class Partition
     /// <summary>True while this node leads and other replicas follow it.</summary>
     public bool LeadsOthers => Leader is { ReplicaCount: > 1 };
 
-    /// <summary>Null while this node does not lead. Without the lock, only what <see cref="InSyncLeader"/> allows may be read.</summary>
+    /// <summary>
+    /// The state of the leader. Null while this node does not lead. Without the lock, only what <see cref="InSyncLeader"/> allows may be
+    /// read.
+    /// </summary>
     internal InSyncLeader? Leader => _core.Leader;
 
     /// <summary>The end of the log, for followers that wait for more; null while this node leads no other replica.</summary>

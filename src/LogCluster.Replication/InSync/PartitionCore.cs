@@ -27,7 +27,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// <summary>The newest metadata of the partition.</summary>
     public PartitionLeadership Leadership => _leadership;
 
-    /// <summary>Null while this replica does not lead.</summary>
+    /// <summary>The state of the leader; null while this replica does not lead.</summary>
     public InSyncLeader? Leader => _leader;
 
     /// <summary>Everything below it is committed.</summary>
@@ -147,7 +147,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// After its records were deleted, the leader's log may start in the middle of a batch. An empty log then starts with that whole batch.
+    /// Returns where an empty log must start to take these batches. After its records were deleted, the leader's log may start in the
+    /// middle of a batch. An empty log then starts with that whole batch.
     /// </summary>
     private static long? FirstOffsetAround(ReadOnlySpan<byte> batches, in LogState log)
     {

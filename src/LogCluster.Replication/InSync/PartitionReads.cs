@@ -210,7 +210,7 @@ public sealed class PartitionReads
     /// </summary>
     public ErrorCode CheckLeader(LeaderEpoch currentEpoch) => Check(currentEpoch, alsoFollower: false);
 
-    /// <summary>As <see cref="CheckLeader"/>, but a follower may do as well.</summary>
+    /// <summary>Checks the epoch of a request as <see cref="CheckLeader"/> does, but may accept a follower as well.</summary>
     public ErrorCode Check(LeaderEpoch currentEpoch, bool alsoFollower)
     {
         var leadership = _partition.Leadership;
@@ -235,25 +235,25 @@ public readonly record struct PartitionRead(
     LogSlice? Slice
 )
 {
-    /// <summary>For a replica: the end of the log before this read; -1 otherwise.</summary>
+    /// <summary>The log end offset before this read, if a replica has fetched; otherwise -1.</summary>
     public long LogEndOffset { get; init; } = -1;
 
-    /// <summary>For a replica: where its log diverges from this one (KIP-595). There is no slice then.</summary>
+    /// <summary>Where the log of the replica that fetched diverges from this one (KIP-595). There is no slice then.</summary>
     public OffsetAndEpoch? Diverging { get; init; }
 
-    /// <summary>For read_committed: the aborted transactions in the slice; null for read_uncommitted.</summary>
+    /// <summary>The aborted transactions in the slice, for read_committed; null for read_uncommitted.</summary>
     public IReadOnlyList<AbortedTransaction>? AbortedTransactions { get; init; }
 
-    /// <summary>For CORRUPT_MESSAGE: the next offset that may be readable; -1 if that is not known.</summary>
+    /// <summary>The next offset that may be readable after CORRUPT_MESSAGE; -1 if that is not known.</summary>
     public long OffsetAfterDamage { get; init; } = -1;
 
-    /// <summary>For a consumer: the replica to read from instead (KIP-392). There is no slice then.</summary>
+    /// <summary>The replica from which the consumer should read instead (KIP-392). There is no slice then.</summary>
     public NodeId? PreferredReplica { get; init; }
 
     /// <summary>The reader may see more records than the slice has: it ends at the limit of bytes, or with its segment.</summary>
     public bool HasMore { get; init; }
 
-    /// <summary>For a batch of a read with read_committed.</summary>
+    /// <summary>True if a batch of this read with read_committed belongs to an aborted transaction.</summary>
     public bool IsAborted(RecordBatchHeader batch) =>
         batch.IsTransactional
         && AbortedTransactions?.Any(one =>

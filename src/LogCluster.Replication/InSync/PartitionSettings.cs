@@ -13,7 +13,7 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary><c>follower.replication.throttled.replicas</c> of this node.</summary>
     public ThrottledPartitions ThrottledAsFollower { get; init; } = ThrottledPartitions.None;
 
-    /// <summary>Null on ordinary topics, which take every valid batch.</summary>
+    /// <summary>A further check of each batch before its append. Null on ordinary topics, which take every valid batch.</summary>
     public IRecordRule? Rule { get; init; }
 
     public static PartitionSettings Default { get; } = new(LogConfig.Default, BatchValidationOptions.Default, 1);

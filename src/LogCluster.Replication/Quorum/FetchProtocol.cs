@@ -50,7 +50,8 @@ internal sealed class FetchProtocol(QuorumState state)
     }
 
     /// <summary>
-    /// -1 until a new leader has committed a record of its epoch: its own high watermark may be behind that of the previous leader.
+    /// Returns the high watermark that the leader tells others. It is -1 until a new leader has committed a record of its epoch: its own
+    /// high watermark may be behind that of the previous leader.
     /// </summary>
     private long ServedHighWatermark(LeaderRole leader) =>
         state.Rules.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;

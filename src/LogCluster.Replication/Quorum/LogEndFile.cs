@@ -18,7 +18,7 @@ internal sealed class LogEndFile(IDisk disk, string directory)
 
     private string FilePath => Path.Combine(directory, FileName);
 
-    /// <summary>Null when the file says nothing.</summary>
+    /// <summary>Reads how far the log once reached; null when the file says nothing.</summary>
     public OffsetAndEpoch? Read()
     {
         var words = disk.TryReadHint(FilePath)?.Split('\n')[0].Split(' ') ?? [];

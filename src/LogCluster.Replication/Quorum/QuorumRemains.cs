@@ -31,10 +31,13 @@ public sealed class QuorumRemains
     /// <summary>The voters that the log names; none if the configuration does.</summary>
     public VoterSet Voters { get; }
 
-    /// <summary>Of several replicas, the one with the highest end has the most records.</summary>
+    /// <summary>The end of this replica's log. Of several replicas, the one with the highest end has the most records.</summary>
     public OffsetAndEpoch End { get; }
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence for a log that is damaged or has lost records.</summary>
+    /// <summary>
+    /// Reads what a stopped node has of the metadata log. Throws <see cref="InvalidDataException"/> with one plain sentence for a log that
+    /// is damaged or has lost records.
+    /// </summary>
     public static QuorumRemains Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long nowMs)
     {
         var outline = QuorumBatches.Outline(

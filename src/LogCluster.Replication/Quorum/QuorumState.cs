@@ -68,7 +68,7 @@ internal sealed class QuorumState(
     /// <summary>Everything below it is committed; -1 when nothing is known yet.</summary>
     public long HighWatermark { get; private set; } = -1;
 
-    /// <summary>This log is flushed up to here.</summary>
+    /// <summary>The offset up to which this log is flushed.</summary>
     public long FlushedOffset { get; set; } = log.EndOffset;
 
     public void Emit(RaftOutput output) => _outputs.Enqueue(output);
@@ -79,7 +79,7 @@ internal sealed class QuorumState(
 
     public long NextRequestId() => ++_lastRequestId;
 
-    /// <summary>Between one and two election timeouts.</summary>
+    /// <summary>Draws the time of the next election, between one and two election timeouts from now.</summary>
     public long ElectionDeadline(long nowMs) => nowMs + Options.ElectionTimeoutMs + random.Next(Options.ElectionTimeoutMs + 1);
 
     /// <summary>A random pause after a lost election, so that the candidates do not collide again.</summary>
@@ -190,7 +190,7 @@ internal sealed class QuorumState(
         return true;
     }
 
-    /// <summary>Never moves back, and never beyond the end of this log.</summary>
+    /// <summary>Raises the high watermark. It never moves back, and never beyond the end of this log.</summary>
     public void AdvanceHighWatermark(long offset)
     {
         offset = Math.Min(offset, Log.EndOffset);

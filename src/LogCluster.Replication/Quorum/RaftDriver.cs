@@ -16,7 +16,10 @@ namespace LogCluster.Replication.Quorum;
 /// </summary>
 public sealed class RaftDriver : IReplicatedLog, IDisposable
 {
-    /// <summary>No cluster holds so many elections while a node is away. After the last epoch there could be no other.</summary>
+    /// <summary>
+    /// The largest step of the epoch that a message may cause. No cluster holds so many elections while a node is away. After the last
+    /// epoch there could be no other.
+    /// </summary>
     private const int EpochLeapMax = 1 << 24;
 
     private readonly Lock _sync = new();
@@ -100,7 +103,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         }
     }
 
-    /// <summary>This replica.</summary>
+    /// <summary>The node id and the directory id of this replica.</summary>
     public ReplicaKey Self => _node.Self;
 
     /// <summary>The voters in force, committed or not.</summary>

@@ -73,7 +73,7 @@ public sealed record RaftFetchRequest(
 public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader)
 {
-    /// <summary>-1 when the leader does not know it yet.</summary>
+    /// <summary>The leader's high watermark; -1 when the leader does not know it yet.</summary>
     public long HighWatermark { get; init; } = -1;
 
     public OffsetAndEpoch? Diverging { get; init; }

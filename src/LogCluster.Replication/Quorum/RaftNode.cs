@@ -52,7 +52,7 @@ public sealed class RaftNode
 
     public bool IsLeader => _state.Role is LeaderRole;
 
-    /// <summary>This replica leads, or the leader answers its fetches.</summary>
+    /// <summary>True if this replica leads, or the leader answers its fetches.</summary>
     public bool HasLeaderContact => _state.Role is LeaderRole or FollowerRole { HasLeaderContact: true };
 
     public bool IsVoter => _state.IsVoter;

@@ -44,7 +44,7 @@ internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nex
     public override long DeadlineMs => InstallingSnapshot is null ? Math.Min(FetchDeadlineMs, Fetch.DeadlineMs) : FetchDeadlineMs;
 }
 
-/// <summary>At most one fetch at a time, with a timeout, and a pause before the next.</summary>
+/// <summary>Paces the fetches of a follower: at most one at a time, with a timeout, and a pause before the next.</summary>
 internal sealed class FetchLoop(long nextFetchMs)
 {
     /// <summary>The open fetch; null between two fetches.</summary>
@@ -116,7 +116,9 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
 
     public ReplicaProgress? Find(ReplicaKey replica) => _replicas.GetValueOrDefault(replica);
 
-    /// <summary>If the voter set has no directory id of the voter, the replica of that node that fetched last.</summary>
+    /// <summary>
+    /// Finds the progress of a voter. If the voter set has no directory id of the voter, the replica of that node that fetched last.
+    /// </summary>
     public ReplicaProgress? FindVoter(ReplicaKey voter) =>
         voter.DirectoryId.IsZero
             ? _replicas

@@ -33,7 +33,10 @@ internal sealed class VoterChanges(QuorumState state)
         return ErrorCode.None;
     }
 
-    /// <summary>As <see cref="TryAdd"/>, with VOTER_NOT_FOUND. The leader may remove itself; it resigns when that is committed.</summary>
+    /// <summary>
+    /// Begins to remove a voter, with the errors of <see cref="TryAdd"/> and VOTER_NOT_FOUND. The leader may remove itself; it resigns when
+    /// that is committed.
+    /// </summary>
     public ErrorCode TryRemove(ReplicaKey key)
     {
         if (Check() is var error and not ErrorCode.None)

@@ -88,7 +88,7 @@ public sealed class SnapshotStore
         return new SnapshotInfo(id, _disk.Stat(path).LengthBytes, reader.LastLogTimestampMs, reader.Voters);
     }
 
-    /// <summary>Throws <see cref="IOException"/> when the snapshot was deleted meanwhile.</summary>
+    /// <summary>Opens a snapshot to read its batches. Throws <see cref="IOException"/> when the snapshot was deleted meanwhile.</summary>
     public SnapshotReader OpenReader(SnapshotInfo snapshot) => new(_disk, PathOf(snapshot.Id), snapshot.Id, _format);
 
     /// <summary>Begins a snapshot, which joins <see cref="All"/> once it is complete. Its state must be committed.</summary>

@@ -15,7 +15,7 @@ public sealed class VoterSet : IEquatable<VoterSet>
     public static VoterSet Of(params IEnumerable<Voter> voters) =>
         new(voters.ToImmutableSortedDictionary(voter => voter.Key.Id, voter => voter));
 
-    /// <summary>In the order of the node ids.</summary>
+    /// <summary>The voters, in the order of their node ids.</summary>
     public IEnumerable<Voter> Voters => _voters.Values;
 
     public IEnumerable<ReplicaKey> Keys => _voters.Values.Select(voter => voter.Key);
@@ -25,20 +25,23 @@ public sealed class VoterSet : IEquatable<VoterSet>
     /// <summary>The size of a majority. Majorities of two sets that differ in one voter have a voter in common.</summary>
     public int MajorityCount => (_voters.Count / 2) + 1;
 
-    /// <summary>1 when every voter has a directory id, as voters in the log do (KIP-853); 0 for voters of the configuration.</summary>
+    /// <summary>
+    /// The level of <c>kraft.version</c>: 1 when every voter has a directory id, as voters in the log do (KIP-853), and 0 for voters of the
+    /// configuration.
+    /// </summary>
     public short KRaftVersion => (short)(Count > 0 && Keys.All(key => !key.DirectoryId.IsZero) ? 1 : 0);
 
     public bool Contains(ReplicaKey key) => _voters.TryGetValue(key.Id, out var voter) && voter.Key.Matches(key);
 
     public Voter? Find(NodeId id) => _voters.GetValueOrDefault(id);
 
-    /// <summary>Null when the node is a voter already, with any directory.</summary>
+    /// <summary>Returns the set with one more voter. Null when the node is a voter already, with any directory.</summary>
     public VoterSet? TryAdd(Voter voter) => _voters.ContainsKey(voter.Key.Id) ? null : new VoterSet(_voters.Add(voter.Key.Id, voter));
 
-    /// <summary>Null when there is no such voter, or no voter would be left.</summary>
+    /// <summary>Returns the set without this voter. Null when there is no such voter, or no voter would be left.</summary>
     public VoterSet? TryRemove(ReplicaKey key) => Contains(key) && Count > 1 ? new VoterSet(_voters.Remove(key.Id)) : null;
 
-    /// <summary>Null when there is no voter of that key.</summary>
+    /// <summary>Returns the set with the new addresses of a voter. Null when there is no voter of that key.</summary>
     public VoterSet? TryUpdate(Voter voter) => Contains(voter.Key) ? new VoterSet(_voters.SetItem(voter.Key.Id, voter)) : null;
 
     public bool Equals(VoterSet? other) => other is not null && _voters.Values.SequenceEqual(other._voters.Values);

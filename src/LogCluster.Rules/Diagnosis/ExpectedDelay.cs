@@ -5,7 +5,7 @@ namespace LogCluster.Rules.Diagnosis;
 /// <summary>Recognises records that wait on purpose: by the group's setting, by a back-off, or by the name of a retry topic.</summary>
 internal static class ExpectedDelay
 {
-    /// <summary>For a name such as <c>orders-retry-2</c>, which does not tell its delay.</summary>
+    /// <summary>The delay that is assumed for a name such as <c>orders-retry-2</c>, which does not tell it.</summary>
     private const long UnnamedDelayMs = 3_600_000;
 
     public static bool Covers(GroupSample group, PartitionSample partition, long windowMs)
@@ -16,7 +16,10 @@ internal static class ExpectedDelay
         return delayMs > 0 && (partition.Lag.LagSeconds * 1000) - windowMs < delayMs;
     }
 
-    /// <summary>As in <c>orders-retry-60000</c> (Spring), <c>orders.retry.5m</c> or <c>delay_30s</c>; 0 for other topics.</summary>
+    /// <summary>
+    /// Returns the delay that the name of a topic tells, as in <c>orders-retry-60000</c> (Spring), <c>orders.retry.5m</c> or
+    /// <c>delay_30s</c>; 0 for other topics.
+    /// </summary>
     private static long OfTopic(string topic)
     {
         var words = topic.ToUpperInvariant().Split('.', '-', '_');

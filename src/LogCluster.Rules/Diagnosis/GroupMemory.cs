@@ -87,7 +87,7 @@ public sealed record RecordLoss(long Count, long AtMs);
 /// <param name="KeptUp">The group had reached the end offset of the sample before the first mark.</param>
 public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
 {
-    /// <summary>Before the first sample, and while the group waits on purpose.</summary>
+    /// <summary>The track of a partition before its first sample, and while the group waits on purpose.</summary>
     public static LagTrack Untracked { get; } = new([], KeptUp: false);
 
     public static LagTrack CaughtUp { get; } = new([], KeptUp: true);

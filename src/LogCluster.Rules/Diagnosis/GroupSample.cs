@@ -14,7 +14,7 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
 
     public bool IsRebalancing { get; init; }
 
-    /// <summary>False while a member that hangs keeps its partitions.</summary>
+    /// <summary>True while an operator holds the group. False while a member that hangs keeps its partitions.</summary>
     public bool IsHeld { get; init; }
     public long ExpectedDelayMs { get; init; }
 
@@ -32,7 +32,9 @@ public sealed record MemberSample(string Id, string Client, IReadOnlyList<TopicP
 /// <summary>The position of a group in one partition, and the log around it. Immutable.</summary>
 public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long LastStableOffset)
 {
-    /// <summary>False if only markers, aborted records or an open transaction come next.</summary>
+    /// <summary>
+    /// True if a consumer could read a record now. False if only markers, aborted records or an open transaction come next.
+    /// </summary>
     public bool HasReadable { get; private init; } = Lag.Records > 0;
 
     /// <summary>The records of a share group that wait for their retry; null for other groups.</summary>

@@ -22,14 +22,14 @@ public sealed record PartitionVerdict(PartitionSample Sample, Condition Conditio
     /// <summary>When the group was first seen at its position; null while it is not behind.</summary>
     public long? StillSinceMs { get; init; }
 
-    /// <summary>Null unless it is behind and moves.</summary>
+    /// <summary>The records that the group reads in a second; null unless it is behind and moves.</summary>
     public double? ReadPerSecond { get; init; }
 
     public double? WrittenPerSecond { get; init; }
 
     public long LostCount { get; init; }
 
-    /// <summary>Null unless it gains on the producers.</summary>
+    /// <summary>The time until the group will have caught up; null unless it gains on the producers.</summary>
     public double? SecondsLeft => ReadPerSecond > WrittenPerSecond ? Sample.Lag.Records / (ReadPerSecond - WrittenPerSecond) : null;
 }
 
@@ -43,7 +43,7 @@ public enum Condition
     /// <summary>The group has more members than partitions.</summary>
     IdleMembers,
 
-    /// <summary>On purpose, as in a retry topic.</summary>
+    /// <summary>The group waits on purpose, as in a retry topic.</summary>
     Waiting,
 
     /// <summary>Old records are unread, but it is too early to say why.</summary>

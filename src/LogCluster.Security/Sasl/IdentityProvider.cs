@@ -18,7 +18,7 @@ internal sealed class IdentityProvider(SecuritySettings settings, string key)
 
     public bool IsFile => _address.IsFile;
 
-    /// <summary>Throws <see cref="LoginException"/>.</summary>
+    /// <summary>Reads the provider's response as text. Throws <see cref="LoginException"/>.</summary>
     public async Task<string> ReadAsync(Action<HttpRequestMessage>? prepare = null)
     {
         try

@@ -10,12 +10,14 @@ namespace LogCluster.Security.Sasl;
 /// <summary>Logs a client in with SaslHandshake and SaslAuthenticate (KIP-152). Thread-safe.</summary>
 public sealed class SaslLogin : ILogin
 {
-    /// <summary>Of both APIs: messages are wrapped, and the response has the length of the session.</summary>
+    /// <summary>The version of both SASL APIs in which messages are wrapped, and the response has the length of the session.</summary>
     private const short Version = 1;
 
     private readonly Func<SaslExchange, Task> _converse;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads the mechanism and the credentials from the settings. Throws <see cref="InvalidDataException"/> with one plain sentence.
+    /// </summary>
     /// <param name="mechanismKey">The key that names the mechanism.</param>
     public SaslLogin(SecuritySettings settings, string mechanismKey, TimeProvider time)
     {
@@ -53,7 +55,7 @@ public sealed class SaslLogin : ILogin
 
     public string Mechanism { get; }
 
-    /// <summary>Null for a login with a token.</summary>
+    /// <summary>The user and the password; null for a login with a token.</summary>
     public (string User, string Password)? Account { get; }
 
     /// <summary>Learns why a login was refused.</summary>

@@ -11,7 +11,9 @@ public sealed class SaslServer
     private readonly List<ScramServer> _scram = [];
     private PlainServer? _plain;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Prepares the mechanisms that the settings enable. Throws <see cref="InvalidDataException"/> with one plain sentence.
+    /// </summary>
     public SaslServer(SecuritySettings settings, IScramAccounts accounts, TimeProvider time)
     {
         OpenSsl.Require();

@@ -25,13 +25,13 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
     private long _startedAt;
     private TimeSpan? _lifetime;
 
-    /// <summary>Null before the first login.</summary>
+    /// <summary>The user that has logged in; null before the first login.</summary>
     public Identity? Identity { get; private set; }
 
     /// <summary>Why the connection ends, for the log. The client learns less.</summary>
     public string? Refusal { get; private set; }
 
-    /// <summary>Null lets the frame pass.</summary>
+    /// <summary>Responds to a frame that belongs to the login. Null lets the frame pass.</summary>
     public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
     {
         Invariant.Check(Refusal is null);

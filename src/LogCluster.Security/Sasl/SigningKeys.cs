@@ -24,7 +24,10 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
     private long _readAt;
     private bool _readsForAge;
 
-    /// <summary>Throws <see cref="LoginException"/> if the key is unknown and the provider does not answer.</summary>
+    /// <summary>
+    /// Returns the keys that may have signed a token. Throws <see cref="LoginException"/> if the key is unknown and the provider does not
+    /// answer.
+    /// </summary>
     public async Task<IList<SecurityKey>> FindAsync(string keyId)
     {
         var isKnown = _keys.Any(key => keyId.Length == 0 || key.KeyId == keyId);

@@ -14,7 +14,7 @@ internal static partial class JaasOptions
         "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
     ];
 
-    /// <summary>Empty if the key is not set.</summary>
+    /// <summary>Reads the options of <c>sasl.jaas.config</c>; empty if the key is not set.</summary>
     public static Dictionary<string, string> Of(SecuritySettings settings)
     {
         var options = new Dictionary<string, string>(StringComparer.Ordinal);

@@ -65,7 +65,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public SecuritySettings OfMechanism(string name) =>
         prefixes is [var listener] ? new(find, $"{listener}{name.ToLowerInvariant()}.", listener) : this;
 
-    /// <summary>Null also for an empty value.</summary>
+    /// <summary>Returns the value of a key; null if it has none, or an empty one.</summary>
     public string? Text(string key) => Raw(key) is { Length: > 0 } value ? value : null;
 
     /// <summary>Keeps an empty value, which turns some checks off.</summary>
@@ -79,7 +79,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public string[] List(string key) =>
         (Text(key) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
-    /// <summary>For keys of a node, which has checked them and has defaults.</summary>
+    /// <summary>Returns the number of a node's key. The node has checked it, and has a default.</summary>
     private int Number(string key) => int.CreateSaturating(long.Parse(Required(key), CultureInfo.InvariantCulture));
 
     private TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));

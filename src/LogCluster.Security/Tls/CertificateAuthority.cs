@@ -8,7 +8,9 @@ namespace LogCluster.Security.Tls;
 /// <summary>A new authority that signs the certificates of nodes. Its owner disposes it.</summary>
 public sealed class CertificateAuthority : IDisposable
 {
-    /// <summary>The same for all nodes, so that a further node needs no change of <c>super.users</c>.</summary>
+    /// <summary>
+    /// The subject of a node's certificate. It is the same for all nodes, so that a further node needs no change of <c>super.users</c>.
+    /// </summary>
     public const string NodeSubject = "CN=logcluster-node";
 
     /// <summary>Apple's systems reject a certificate of a server that is valid for more than 825 days.</summary>

@@ -44,7 +44,7 @@ internal sealed partial class CertificateStores
             : throw new InvalidDataException($"{NameOf(KeyStore)} has no certificate with a private key.");
     }
 
-    /// <summary>Null without a trust store.</summary>
+    /// <summary>Reads the trusted certificates; null without a trust store.</summary>
     public X509Certificate2Collection? OpenTrusted() => Open(TrustStore, _trusted);
 
     private byte[]? Read(string store, params string[] inlineKeys)

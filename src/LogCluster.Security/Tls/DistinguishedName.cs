@@ -7,7 +7,9 @@ namespace LogCluster.Security.Tls;
 /// <summary>Spells a subject by RFC 2253 as Java does, so that the ACLs of a Kafka cluster keep their meaning.</summary>
 public static class DistinguishedName
 {
-    /// <summary>Throws <see cref="LoginException"/> for a malformed name.</summary>
+    /// <summary>
+    /// Returns a name as text, which the rules for principals match. Throws <see cref="LoginException"/> for a malformed name.
+    /// </summary>
     public static string Of(X500DistinguishedName name)
     {
         try

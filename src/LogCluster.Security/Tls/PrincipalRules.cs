@@ -12,7 +12,7 @@ public sealed partial class PrincipalRules
 
     private readonly List<(Regex? Pattern, string Replacement, string Case)> _rules = [];
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>Reads <c>ssl.principal.mapping.rules</c>. Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
     public PrincipalRules(string text)
     {
         var rules = Rule().Matches(text);
@@ -34,7 +34,7 @@ public sealed partial class PrincipalRules
         }
     }
 
-    /// <summary>Throws <see cref="LoginException"/> if no rule matches.</summary>
+    /// <summary>Returns the user for the subject of a certificate. Throws <see cref="LoginException"/> if no rule matches.</summary>
     public string Apply(string subject)
     {
         try

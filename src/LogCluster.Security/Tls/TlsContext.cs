@@ -26,7 +26,9 @@ public sealed class TlsContext
     private string? _fault;
     private long _readAt;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads the certificates and the settings of TLS. Throws <see cref="InvalidDataException"/> with one plain sentence.
+    /// </summary>
     public TlsContext(SecuritySettings settings, TimeProvider time)
     {
         OpenSsl.Require();
@@ -73,7 +75,7 @@ public sealed class TlsContext
         }
     }
 
-    /// <summary>For an HTTP client.</summary>
+    /// <summary>Returns the options with which an HTTP client connects to this host.</summary>
     public SslClientAuthenticationOptions OptionsFor(string host) => ForClient(host).Options;
 
     internal async Task AcceptAsync(SslStream stream, bool asksForCertificate, bool requiresCertificate)

@@ -12,7 +12,10 @@ public sealed class TlsServer
     private readonly PrincipalRules _rules;
     private readonly bool _asksForCertificate;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads whether clients need certificates, and how those name users. Throws <see cref="InvalidDataException"/> with one plain
+    /// sentence.
+    /// </summary>
     /// <param name="clientAuth">A value of <c>ssl.client.auth</c>; null for none.</param>
     public TlsServer(TlsContext context, SecuritySettings settings, string? clientAuth)
     {
@@ -26,10 +29,12 @@ public sealed class TlsServer
 
     public bool RequiresCertificate { get; }
 
-    /// <summary>Throws <see cref="LoginException"/>.</summary>
+    /// <summary>Runs the server's side of a handshake. Throws <see cref="LoginException"/>.</summary>
     public Task AcceptAsync(SslStream stream) => _context.AcceptAsync(stream, _asksForCertificate, RequiresCertificate);
 
-    /// <summary>Throws <see cref="LoginException"/> if no rule names the user.</summary>
+    /// <summary>
+    /// Returns the user of a certificate, or the anonymous one. Throws <see cref="LoginException"/> if no rule names the user.
+    /// </summary>
     public Principal PrincipalOf(PeerCertificate? certificate) =>
         certificate is null ? Principal.Anonymous : Principal.User(_rules.Apply(DistinguishedName.Of(certificate.Subject)));
 }

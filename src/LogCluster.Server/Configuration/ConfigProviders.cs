@@ -15,7 +15,7 @@ internal static partial class ConfigProviders
     private const string Key = "config.providers";
 
     /// <summary>
-    /// The same values with every reference replaced. Null if one is wrong; <paramref name="fault"/> is then one plain sentence.
+    /// Returns the values with every reference replaced. Null if one is wrong; <paramref name="fault"/> is then one plain sentence.
     /// </summary>
     public static List<ConfigValue>? Resolve(List<ConfigValue> values, IDictionary environment, out string? fault)
     {

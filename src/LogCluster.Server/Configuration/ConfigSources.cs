@@ -11,7 +11,10 @@ namespace LogCluster.Server.Configuration;
 /// </summary>
 internal static class ConfigSources
 {
-    /// <summary>Null if something is wrong; <paramref name="fault"/> is then one plain sentence.</summary>
+    /// <summary>
+    /// Combines the file, the environment and the command line. Null if something is wrong; <paramref name="fault"/> is then one plain
+    /// sentence.
+    /// </summary>
     /// <param name="exists">Whether a file or directory exists; null asks the file system.</param>
     public static NodeConfig? Load(
         string? file,

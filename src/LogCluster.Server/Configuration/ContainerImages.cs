@@ -16,7 +16,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private const string OwnData = "data/meta.properties";
     private const string ClientAuthKey = "ssl.client.auth";
 
-    /// <summary>In the order of their precedence.</summary>
+    /// <summary>The variables that may have the cluster id, in the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
 
     /// <summary>Where Apache's and Bitnami's images look for a mounted file.</summary>

@@ -34,7 +34,9 @@ internal static partial class Container
         return config with { PortForwarders = [.. DesktopHosts, .. forwarders.Select(address => address.ToString())] };
     }
 
-    /// <summary>Null outside a container, and where the socket is not allowed: the node then runs without it.</summary>
+    /// <summary>
+    /// Opens the socket for the health check. Null outside a container, and where the socket is not allowed: the node then runs without it.
+    /// </summary>
     public static ReadinessSocket? ServeReadiness(Func<IReadOnlyList<string>> reasonsNotReady, ILoggerFactory logging)
     {
         try

@@ -4,7 +4,7 @@ namespace LogCluster.Server.Development;
 /// <param name="Port">The port for clients of node 1. The other nodes have the next ones.</param>
 internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? GivenDirectory = null)
 {
-    /// <summary>Each node is a voter, and a larger quorum only gets slower.</summary>
+    /// <summary>The most nodes that <c>logcluster dev</c> starts. Each node is a voter, and a larger quorum only gets slower.</summary>
     public const int NodeCountMax = 9;
 
     public const int ControllerPortOffset = 100;
@@ -44,7 +44,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
 
-    /// <summary>Each setting is NAME=VALUE.</summary>
+    /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)

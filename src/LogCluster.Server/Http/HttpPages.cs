@@ -105,7 +105,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         return HttpPage.Json(safety.IsSafe ? 200 : 503, report);
     }
 
-    /// <summary>Null for a query that is not valid.</summary>
+    /// <summary>Reads how long a request wants to wait; null for a query that is not valid.</summary>
     private static TimeSpan? WaitOf(string query) =>
         query.Length == 0 ? TimeSpan.Zero
         : query.StartsWith(WaitParameter, StringComparison.Ordinal)

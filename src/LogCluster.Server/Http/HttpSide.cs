@@ -30,11 +30,14 @@ internal sealed class HttpSide : IAsyncDisposable
 
     public MetricsCollector Metrics { get; } = new();
 
-    /// <summary>Null if HTTP is off.</summary>
+    /// <summary>Returns null if neither HTTP nor OTLP is configured.</summary>
     public static HttpSide? Create(NodeConfig config, ConsoleLog log) =>
         IsSet(config.HttpListener) || IsSet(config.OtlpEndpoint) ? new HttpSide(config, log) : null;
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if <see cref="StartAsync"/> would.</summary>
+    /// <summary>
+    /// Checks the settings without a start. Throws <see cref="BrokerConfigurationException"/> with one plain sentence if
+    /// <see cref="StartAsync"/> would.
+    /// </summary>
     public static void Check(NodeConfig config)
     {
         _ = NodeConsole.AddressOf(config);

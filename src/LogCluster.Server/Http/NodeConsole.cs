@@ -15,11 +15,13 @@ internal static partial class NodeConsole
 {
     public const string ListenerKey = "logcluster.console.listener";
 
-    /// <summary>Null without a console. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Reads the address of the console. Null without a console. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.ConsoleListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
 
-    /// <summary>Null if it is off or has failed. The caller disposes it.</summary>
+    /// <summary>Starts the console. Null if it is off or has failed. The caller disposes it.</summary>
     public static async Task<ConsoleServer?> StartAsync(BrokerNode node, NodeConfig config)
     {
         if (AddressOf(config) is not { } address || node.Addresses.Count == 0)

@@ -25,7 +25,10 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
     private readonly BrokerNode _node;
     private readonly List<(string Name, PeerAddress Address)> _listeners;
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> if a browser has no way to say who it is.</summary>
+    /// <summary>
+    /// Chooses the listeners through which the console calls. Throws <see cref="BrokerConfigurationException"/> if a browser has no way to
+    /// say who it is.
+    /// </summary>
     public NodeConsoleAccess(BrokerNode node, NodeConfig config)
     {
         var security = node.Authentication;

@@ -10,7 +10,10 @@ internal sealed class NodeLogin(NodeAuthentication node) : IHttpLogin
 {
     public bool HasUsers => node.HasUsers;
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence if the setting cannot be used.</summary>
+    /// <summary>
+    /// Reads the setting of an HTTP listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence if the setting
+    /// cannot be used.
+    /// </summary>
     /// <param name="key">The name of a setting for an HTTP listener, whose value is <paramref name="listener"/>.</param>
     public static HttpEndpoint EndpointOf(NodeAuthentication node, string key, string listener) =>
         new(

@@ -5,7 +5,7 @@ internal sealed class RecentLines
 {
     private const int CountMax = 1_000;
 
-    /// <summary>Enough for a stack trace.</summary>
+    /// <summary>The most characters that are kept of one line, which is enough for a stack trace.</summary>
     private const int LineCharsMax = 4_096;
 
     private readonly Queue<string> _lines = new();

@@ -59,7 +59,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         _running = RunAsync(refresh);
     }
 
-    /// <summary>Throws what the constructor would throw, and sends nothing.</summary>
+    /// <summary>Checks the settings: it throws what the constructor would throw, and sends nothing.</summary>
     public static void Check(NodeConfig config) => CreateExporter(OptionsOf(config)).Dispose();
 
     private static OtlpExporterOptions OptionsOf(NodeConfig config)

@@ -10,7 +10,7 @@ public static class CleanShutdownMarker
 {
     public const string FileName = ".kafka_cleanshutdown";
 
-    /// <summary>For a broker that may have lost records, and for markers of a version without a broker epoch.</summary>
+    /// <summary>The epoch of a broker that may have lost records, and of markers of a version without a broker epoch.</summary>
     public const long NoBrokerEpoch = -1;
 
     /// <summary>
@@ -35,7 +35,10 @@ public static class CleanShutdownMarker
     public static void Write(IDisk disk, string directory, long brokerEpoch) =>
         disk.ReplaceText(Path.Combine(directory, FileName), $"{{\"version\":0,\"brokerEpoch\":{brokerEpoch}}}");
 
-    /// <summary>Throws if the marker cannot be deleted: after a crash, the next start would mistake it for a clean stop.</summary>
+    /// <summary>
+    /// Deletes the marker at a start. Throws if the marker cannot be deleted: after a crash, the next start would mistake it for a clean
+    /// stop.
+    /// </summary>
     public static void Delete(IDisk disk, string directory)
     {
         if (disk.FileExists(Path.Combine(directory, FileName)))

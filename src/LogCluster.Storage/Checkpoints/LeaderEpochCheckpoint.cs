@@ -7,7 +7,9 @@ public static class LeaderEpochCheckpoint
 {
     public const string FileName = "leader-epoch-checkpoint";
 
-    /// <summary>Null when the file is missing or damaged; the epochs are then rebuilt from the batches of the log.</summary>
+    /// <summary>
+    /// Reads the leader epochs of a log. Null when the file is missing or damaged; the epochs are then rebuilt from the batches of the log.
+    /// </summary>
     public static List<EpochStart>? Read(IDisk disk, string partitionDirectory)
     {
         if (
@@ -29,7 +31,9 @@ public static class LeaderEpochCheckpoint
         return entries;
     }
 
-    /// <summary>Not durable until file and directory are flushed, as the epochs can be rebuilt from the log.</summary>
+    /// <summary>
+    /// Writes the leader epochs of a log. Not durable until file and directory are flushed, as the epochs can be rebuilt from the log.
+    /// </summary>
     public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries) =>
         disk.ReplaceText(
             Path.Combine(partitionDirectory, FileName),

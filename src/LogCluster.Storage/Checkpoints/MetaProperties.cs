@@ -7,7 +7,10 @@ public sealed record MetaProperties(string ClusterId, NodeId NodeId, Uuid Direct
 {
     public const string FileName = "meta.properties";
 
-    /// <summary>Null when the directory was never formatted; throws <see cref="InvalidDataException"/> when the file is damaged.</summary>
+    /// <summary>
+    /// Reads the identity of a log directory. Null when the directory was never formatted; throws <see cref="InvalidDataException"/> when
+    /// the file is damaged.
+    /// </summary>
     public static MetaProperties? Read(IDisk disk, string directory)
     {
         var path = Path.Combine(directory, FileName);

@@ -15,8 +15,8 @@ public static class OffsetCheckpoint
     public const string CleanerFile = "cleaner-offset-checkpoint";
 
     /// <summary>
-    /// Empty when the file is missing or damaged, as every offset has a safe default. Losing it costs time (recovery from the start of the
-    /// log), or shows deleted records whose segments still exist.
+    /// Reads an offset for each partition. Empty when the file is missing or damaged, as every offset has a safe default. Losing it costs
+    /// time (recovery from the start of the log), or shows deleted records whose segments still exist.
     /// </summary>
     public static SortedDictionary<TopicPartition, long> Read(IDisk disk, string path)
     {

@@ -5,7 +5,9 @@ public static class PartitionMetadata
 {
     public const string FileName = "partition.metadata";
 
-    /// <summary>Null when the file is missing, torn or unreadable; the id then comes from the cluster's metadata.</summary>
+    /// <summary>
+    /// Reads the topic id of a log. Null when the file is missing, torn or unreadable; the id then comes from the cluster's metadata.
+    /// </summary>
     public static Uuid? Read(IDisk disk, string partitionDirectory)
     {
         if (disk.TryReadHint(Path.Combine(partitionDirectory, FileName)) is not { } text)

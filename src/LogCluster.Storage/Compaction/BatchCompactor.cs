@@ -53,8 +53,8 @@ internal sealed class BatchCompactor(
     }
 
     /// <summary>
-    /// This batch has to stay, because the next leader needs its epoch and sequence. A producer without a batch in its epoch has a marker
-    /// that began it.
+    /// True for the last batch of a producer, which has to stay, because the next leader needs its epoch and sequence. A producer without a
+    /// batch in its epoch has a marker that began it.
     /// </summary>
     public bool IsNewestOfProducer(in RecordBatchHeader batch) =>
         batch.HasProducerId

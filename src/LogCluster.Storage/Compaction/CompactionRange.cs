@@ -16,9 +16,10 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
     internal int Truncations { get; init; }
 
     /// <summary>
-    /// Null when there is nothing to compact, for a log without <c>cleanup.policy=compact</c>, and while the log moves. Records that are
-    /// not durable have to wait: a power loss could take the latest record of a key after its older ones were removed. So do those above
-    /// the last stable offset, whose transactions may still be aborted.
+    /// Finds the part of a log that can be compacted. Null when there is nothing to compact, for a log without
+    /// <c>cleanup.policy=compact</c>, and while the log moves. Records that are not durable have to wait: a power loss could take the
+    /// latest record of a key after its older ones were removed. So do those above the last stable offset, whose transactions may still be
+    /// aborted.
     /// </summary>
     public static CompactionRange? Find(PartitionLog log, long highWatermark, long nowMs)
     {

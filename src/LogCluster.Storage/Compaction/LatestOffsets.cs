@@ -27,7 +27,7 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
     private static int CapacityOf(long bytesMax, long recordsMax) =>
         (int)Math.Clamp(Math.Min(bytesMax / sizeof(Entry), (long)(recordsMax / LoadMax) + 1), CapacityMin, Array.MaxLength);
 
-    /// <summary>False when the table is full.</summary>
+    /// <summary>Notes the latest offset of a key; false when the table is full.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key, long offset)
     {
         Invariant.Check(offset >= 0);
@@ -41,7 +41,7 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
         return true;
     }
 
-    /// <summary>-1 for a key that has no record in this part of the log.</summary>
+    /// <summary>Returns the latest offset of a key; -1 for a key that has no record in this part of the log.</summary>
     public long OffsetOf(ReadOnlySpan<byte> key) => Find(hash.Compute(key)).NextOffset - 1;
 
     /// <summary>The entry of the key, or the empty one where it belongs.</summary>

@@ -102,7 +102,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         }
     }
 
-    /// <summary>False when the memory for keys is full.</summary>
+    /// <summary>Notes the keys of one batch; false when the memory for keys is full.</summary>
     private bool TryAddKeys(LatestOffsets latest, in RecordBatchView batch, CompactedTransactions transactions)
     {
         if (!transactions.IsObsolete(batch, out _) && !batch.Header.IsControl && batch.Header.LastOffset >= range.FirstDirtyOffset)

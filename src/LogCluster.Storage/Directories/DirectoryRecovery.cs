@@ -55,7 +55,7 @@ internal sealed class DirectoryRecovery(
         ReplayJournal();
     }
 
-    /// <summary>0 for a partition whose directory is gone.</summary>
+    /// <summary>Returns the log end offset of a partition; 0 if its directory is gone.</summary>
     private long EndOffsetOf(TopicPartition partition) =>
         (directory.Current.GetValueOrDefault(partition) ?? directory.Futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
 

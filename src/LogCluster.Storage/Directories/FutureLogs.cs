@@ -13,7 +13,7 @@ public sealed class FutureLogs
 
     internal FutureLogs(DirectoryLogs logs, LogJournal journal) => (_logs, _journal) = (logs, journal);
 
-    /// <summary>By topic and partition.</summary>
+    /// <summary>The future logs, by topic and partition.</summary>
     public IReadOnlyList<PartitionLog> All
     {
         get

@@ -58,7 +58,9 @@ internal static class JournalUpkeep
         bool IsHere(string logDirectory) => Path.GetDirectoryName(logDirectory) == directory;
     }
 
-    /// <summary>After a failure no later flush proves anything, and all logs depend on this one.</summary>
+    /// <summary>
+    /// Flushes the whole disk of a directory. After a failure no later flush proves anything, and all logs depend on this one.
+    /// </summary>
     private static bool TryFlushAll(WatchedDisk disk, string directory)
     {
         try

@@ -35,17 +35,17 @@ internal sealed class LogCheckpoints
         _withHighWatermark = [.. HighWatermarks.Keys];
     }
 
-    /// <summary>As read at the start.</summary>
+    /// <summary>The high watermarks that the checkpoint had at the start.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks { get; }
 
-    /// <summary>As read at the start.</summary>
+    /// <summary>The recovery points that the checkpoint had at the start.</summary>
     public IReadOnlyDictionary<TopicPartition, long> RecoveryPoints => _recoveryPoints;
 
     public long RecoveryPointOf(TopicPartition partition) => _recoveryPoints.GetValueOrDefault(partition);
 
     public long LogStartOffsetOf(TopicPartition partition) => _logStarts.GetValueOrDefault(partition);
 
-    /// <summary>Null for a log that was never compacted.</summary>
+    /// <summary>Returns the offset up to which a log was compacted; null if it never was.</summary>
     public long? CompactedOffsetOf(TopicPartition partition) => _cleaned.TryGetValue(partition, out var offset) ? offset : null;
 
     private SortedDictionary<TopicPartition, long> Read(string file) => OffsetCheckpoint.Read(_disk, Path.Combine(_directory, file));

@@ -65,7 +65,7 @@ public sealed class LogDirectory : IDisposable
 
     public string Path { get; }
 
-    /// <summary>Null until the directory is formatted.</summary>
+    /// <summary>The identity of the directory; null until it is formatted.</summary>
     public MetaProperties? Meta { get; private set; }
 
     /// <summary>Identifies the directory within the cluster (KIP-858).</summary>
@@ -101,7 +101,7 @@ public sealed class LogDirectory : IDisposable
     /// <summary>The high watermarks that were last written before this start.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks => _logs.Checkpoints.HighWatermarks;
 
-    /// <summary>By topic and partition; without the metadata log and future logs.</summary>
+    /// <summary>The logs in this directory, by topic and partition, without the metadata log and future logs.</summary>
     public IReadOnlyList<PartitionLog> Logs
     {
         get
@@ -121,7 +121,7 @@ public sealed class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>It gets no new partitions (KIP-1066). Its logs stay in use.</summary>
+    /// <summary>True if the directory gets no new partitions (KIP-1066). Its logs stay in use.</summary>
     public bool IsCordoned { get; set; }
 
     /// <summary>Whether the directory holds a log of a partition or of the metadata.</summary>

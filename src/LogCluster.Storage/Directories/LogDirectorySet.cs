@@ -31,7 +31,7 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
 
-    /// <summary>No directory had a log: the node is new, or has lost all its data.</summary>
+    /// <summary>True if no directory had a log: the node is new, or has lost all its data.</summary>
     public bool IsFirstStart { get; private init; }
 
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
@@ -180,7 +180,7 @@ public sealed class LogDirectorySet : IDisposable
     public Exception? OpenFailureOf(TopicPartition partition) =>
         All.Select(directory => directory.OpenFailureOf(partition)).FirstOrDefault(reason => reason is not null);
 
-    /// <summary>By directory, topic and partition.</summary>
+    /// <summary>The logs of all directories, by directory, topic and partition.</summary>
     public IEnumerable<PartitionLog> Logs => All.SelectMany(directory => directory.Logs);
 
     /// <summary>

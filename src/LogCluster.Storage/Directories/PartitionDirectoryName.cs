@@ -19,7 +19,7 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
         ("-stray", PartitionDirectoryKind.Stray),
     ];
 
-    /// <summary>False when the directory does not belong to a partition.</summary>
+    /// <summary>Reads the name of a partition's directory. False when the directory does not belong to a partition.</summary>
     public static bool TryParse(string name, out PartitionDirectoryName parsed)
     {
         var kind = PartitionDirectoryKind.Log;

@@ -11,12 +11,17 @@ namespace LogCluster.Storage.Disk;
 /// </summary>
 public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
 {
-    /// <summary>About a minute. After that, calls fail at once until one succeeds: the caller itself may hold the descriptors.</summary>
+    /// <summary>
+    /// How often a call waits for a descriptor, which takes about a minute. After that, calls fail at once until one succeeds: the caller
+    /// itself may hold the descriptors.
+    /// </summary>
     private const int AttemptsMax = 70;
 
     private const int PauseMsMax = 1_000;
 
-    /// <summary>More than one, because a new connection may take a descriptor first.</summary>
+    /// <summary>
+    /// The idle files that each attempt closes. It is more than one, because a new connection may take a descriptor first.
+    /// </summary>
     private const int ClosedPerAttempt = 4;
 
     private readonly Lock _sync = new();

@@ -152,7 +152,9 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
-    /// <summary>False when the file is in use, was used since the last call, or has no handle to close.</summary>
+    /// <summary>
+    /// Closes the handle of a file that is idle. False when the file is in use, was used since the last call, or has no handle to close.
+    /// </summary>
     public bool TryCloseIdle()
     {
         if (!_sync.TryEnter())

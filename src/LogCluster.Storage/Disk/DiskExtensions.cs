@@ -22,7 +22,7 @@ public static class DiskExtensions
         return read == length ? bytes : bytes[..read];
     }
 
-    /// <summary>Null when there is no such file.</summary>
+    /// <summary>Returns the text of a file; null when there is no such file.</summary>
     public static string? TryReadText(this IDisk disk, string path) =>
         disk.FileExists(path) ? Encoding.UTF8.GetString(disk.ReadAllBytes(path)) : null;
 

@@ -23,7 +23,9 @@ public interface IDisk
 
     bool FileExists(string path);
 
-    /// <summary>Throws <see cref="FileNotFoundException"/> when there is no such file.</summary>
+    /// <summary>
+    /// Returns what the file system knows about a file. Throws <see cref="FileNotFoundException"/> when there is no such file.
+    /// </summary>
     DiskFileInfo Stat(string path);
 
     IDiskFile Open(string path, DiskOpen mode);
@@ -31,7 +33,7 @@ public interface IDisk
     /// <summary>Renames a file or a directory within its parent, atomically, over a file of the new name.</summary>
     void Rename(string from, string to);
 
-    /// <summary>No error when there is no such file. Open handles remain readable.</summary>
+    /// <summary>Deletes a file, if it exists. Open handles remain readable.</summary>
     void DeleteFile(string path);
 
     /// <summary>Deletes the directory and all in it; no error when there is none.</summary>
@@ -112,23 +114,23 @@ public interface IDiskFile : IDisposable
 /// <summary>See <see cref="IDiskFile.Advise"/>.</summary>
 public enum DiskAdvice
 {
-    /// <summary>From the disk into the page cache.</summary>
+    /// <summary>Begins to read from the disk into the page cache.</summary>
     Prefetch,
 
-    /// <summary>From the page cache to the disk. This makes nothing durable, but the next flush has less to do.</summary>
+    /// <summary>Begins to write from the page cache to the disk. This makes nothing durable, but the next flush has less to do.</summary>
     WriteBack,
 }
 
 /// <summary>What <see cref="IDisk.Open"/> expects of the file.</summary>
 public enum DiskOpen
 {
-    /// <summary>Must exist; read and write.</summary>
+    /// <summary>Opens a file that must exist, to read and write.</summary>
     Existing,
 
-    /// <summary>Must exist; read only.</summary>
+    /// <summary>Opens a file that must exist, only to read.</summary>
     ReadOnly,
 
-    /// <summary>Must not exist.</summary>
+    /// <summary>Creates a file that must not exist.</summary>
     CreateNew,
 
     OpenOrCreate,

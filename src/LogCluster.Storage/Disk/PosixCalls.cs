@@ -15,7 +15,9 @@ internal static partial class PosixCalls
     /// <summary>SYNC_FILE_RANGE_WRITE. The flags that wait would also take write errors away from the next flush.</summary>
     private const int StartWriting = 2;
 
-    /// <summary>For one call Linux reads no more than the device takes in one request, and drops the rest.</summary>
+    /// <summary>
+    /// The most bytes in one call of advice. For one call Linux reads no more than the device takes in one request, and drops the rest.
+    /// </summary>
     private const int AdviceBytesMax = 256 << 10;
 
     /// <summary>sync_file_range(2) and posix_fadvise(2). A refused hint costs only time. Other systems than Linux get no hints.</summary>

@@ -201,7 +201,8 @@ internal static class DiskFaults
     private const int AccessDenied = 13;
 
     /// <summary>
-    /// For exception filters. False for an <see cref="IOException"/>, and for exceptions that show a defect of this program.
+    /// Says in an exception filter whether a fault of a file must become an <see cref="IOException"/>. False for one that is that already,
+    /// and for exceptions that show a defect of this program.
     /// </summary>
     public static bool IsFileFault(Exception fault) =>
         fault

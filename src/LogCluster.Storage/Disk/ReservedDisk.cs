@@ -52,7 +52,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : IDisk
 
     public IDisposable? TryLock(string path) => disk.TryLock(path);
 
-    /// <summary>Without the reserve.</summary>
+    /// <summary>Returns the free bytes of the disk without the reserve.</summary>
     public long GetFreeBytes(string directory) => Math.Max(0, disk.GetFreeBytes(directory) - reservedBytes);
 
     public long GetTotalBytes(string directory) => disk.GetTotalBytes(directory);

@@ -15,7 +15,7 @@ internal interface IJournaledLog
     /// <summary>A closed log was flushed or deleted.</summary>
     bool IsClosed { get; }
 
-    /// <summary>More of the log may be acknowledged than before. Called without any lock.</summary>
+    /// <summary>Called, without any lock, when more of the log may be acknowledged than before.</summary>
     void OnSynced();
 
     /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>

@@ -17,14 +17,14 @@ internal sealed class JournalFile(string path)
 
     public string Path => path;
 
-    /// <summary>It is from before the last start.</summary>
+    /// <summary>True if the file is from before the last start.</summary>
     public bool IsOld { get; init; }
 
-    /// <summary>It has entries of a log that could not be opened, so the next start needs it.</summary>
+    /// <summary>True if the file has entries of a log that could not be opened, so the next start needs it.</summary>
     public bool IsKept { get; set; }
 
     /// <summary>
-    /// It has entries that no log could take because others are lost. The file gets another name instead of being deleted.
+    /// True if the file has entries that no log could take because others are lost. It gets another name instead of being deleted.
     /// </summary>
     public bool HasUnusedEntries { get; set; }
 

@@ -39,7 +39,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int syncMar
         }
     }
 
-    /// <summary>Null if there is no sound frame at the position.</summary>
+    /// <summary>Reads the frame at a position; null if there is no sound one.</summary>
     private byte[]? ReadFrame(long position)
     {
         Span<byte> header = stackalloc byte[JournalFrame.HeaderBytes];

@@ -245,7 +245,7 @@ public sealed class LogJournal : IDisposable
         return logs;
     }
 
-    /// <summary>These logs were flushed.</summary>
+    /// <summary>Called when these logs were flushed, so that they no longer need the journal.</summary>
     internal void OnFlushed(IReadOnlyCollection<IJournaledLog> logs)
     {
         lock (_adding)

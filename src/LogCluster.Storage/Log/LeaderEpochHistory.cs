@@ -26,7 +26,7 @@ public sealed class LeaderEpochHistory
         _entries = [.. entries];
     }
 
-    /// <summary>Both epochs and offsets ascend.</summary>
+    /// <summary>The epochs with their first offsets. Both ascend.</summary>
     public IReadOnlyList<EpochStart> Entries => _entries;
 
     /// <summary><see cref="LeaderEpoch.None"/> without entries.</summary>
@@ -49,7 +49,7 @@ public sealed class LeaderEpochHistory
             (_entries, _isEndUnwritten) = (entries, true);
     }
 
-    /// <summary>Null if nothing changes.</summary>
+    /// <summary>Returns the entries after an epoch has begun at this offset; null if nothing changes.</summary>
     private EpochStart[]? EntriesWith(LeaderEpoch epoch, long startOffset)
     {
         Invariant.Check(epoch.Value >= 0 && startOffset >= 0);
@@ -85,7 +85,7 @@ public sealed class LeaderEpochHistory
     /// </summary>
     public OffsetAndEpoch EndOffsetFor(LeaderEpoch epoch, long logEndOffset) => EndOffsetFor(_entries, epoch, logEndOffset);
 
-    /// <summary>The same for epochs that are not in a file, in ascending order.</summary>
+    /// <summary>Finds the end of an epoch among entries that are not in a file, in ascending order.</summary>
     public static OffsetAndEpoch EndOffsetFor(ReadOnlySpan<EpochStart> entries, LeaderEpoch epoch, long logEndOffset)
     {
         if (epoch.Value < 0 || entries.Length == 0 || epoch > entries[^1].Epoch)

@@ -50,7 +50,7 @@ public sealed class LogView
     /// <summary>The path of the file with this offset.</summary>
     public string FileOf(long offset) => Segments[Math.Max(0, IndexOf(offset))].Path;
 
-    /// <summary>By base offset; never empty. The last one is the active segment.</summary>
+    /// <summary>The segments by base offset; never empty. The last one is the active segment.</summary>
     internal LogSegment[] Segments { get; }
 
     internal int ActiveSizeBytes { get; }

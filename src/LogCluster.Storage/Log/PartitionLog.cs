@@ -82,7 +82,7 @@ public sealed class PartitionLog : IDisposable
         set => _local.TopicId = value;
     }
 
-    /// <summary>May be replaced at any time.</summary>
+    /// <summary>The settings of the log. They may be replaced at any time.</summary>
     public LogConfig Config
     {
         get => _local.Config;
@@ -281,7 +281,7 @@ public sealed class PartitionLog : IDisposable
             return _local.Producers.Producers;
     }
 
-    /// <summary>Null when the log does not know the producer.</summary>
+    /// <summary>Returns the state of an idempotent producer; null when the log does not know it.</summary>
     public ProducerState? FindProducer(long producerId)
     {
         lock (_local.Sync)

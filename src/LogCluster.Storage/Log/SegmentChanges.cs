@@ -194,7 +194,7 @@ internal static class RollPolicy
     public static long BaseOffset(long logEndOffset, in AppendResult append) =>
         append.LastOffset - logEndOffset <= int.MaxValue ? logEndOffset : append.BaseOffset;
 
-    /// <summary>By the timestamps of the batches, or by the wall clock when they have none.</summary>
+    /// <summary>Returns the age of the active segment by the timestamps of the batches, or by the wall clock when they have none.</summary>
     private static long AgeMs(LogSegment active, long maxTimestampMs, long nowMs) =>
         active.FirstTimestampMs < 0 ? nowMs - active.CreatedMs : (maxTimestampMs < 0 ? nowMs : maxTimestampMs) - active.FirstTimestampMs;
 

@@ -14,7 +14,7 @@ internal sealed class OngoingTransactions
     private readonly SortedSet<long> _open = [];
     private readonly SortedSet<long> _unreplicated = [];
 
-    /// <summary>In the order of their markers.</summary>
+    /// <summary>The transactions that have ended, in the order of their markers.</summary>
     private readonly Queue<CompletedTransaction> _ended = new();
 
     /// <summary>The lowest first offset of these transactions; null without any.</summary>

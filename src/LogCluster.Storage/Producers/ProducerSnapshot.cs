@@ -37,7 +37,7 @@ public static class ProducerSnapshot
         return bytes;
     }
 
-    /// <summary>Null when the snapshot is damaged or has another version.</summary>
+    /// <summary>Decodes the producers of a snapshot; null when it is damaged or has another version.</summary>
     public static List<ProducerState>? TryDecode(ReadOnlyMemory<byte> bytes)
     {
         if (

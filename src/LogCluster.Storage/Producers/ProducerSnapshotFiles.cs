@@ -60,7 +60,9 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         return (offsetMin, []);
     }
 
-    /// <summary>Null for a damaged snapshot, which is deleted, and for one that the system refuses to read.</summary>
+    /// <summary>
+    /// Reads the snapshot at an offset. Null for a damaged snapshot, which is deleted, and for one that the system refuses to read.
+    /// </summary>
     private List<ProducerState>? TryRead(long offset)
     {
         try

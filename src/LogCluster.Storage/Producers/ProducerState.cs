@@ -26,7 +26,7 @@ public sealed class ProducerState
 
     public short Epoch { get; private set; } = NoEpoch;
 
-    /// <summary>-1 before the first transaction marker.</summary>
+    /// <summary>The coordinator epoch of the producer's last transaction marker; -1 before the first one.</summary>
     public int CoordinatorEpoch { get; private set; } = -1;
 
     public long LastTimestampMs { get; private set; } = -1;
@@ -50,7 +50,7 @@ public sealed class ProducerState
 
     public ProducerBatch? LastBatch => BatchCount == 0 ? null : _batches[(_first + BatchCount - 1) % BatchesMax];
 
-    /// <summary>-1 without a known batch of this epoch.</summary>
+    /// <summary>The sequence of the producer's last record; -1 without a known batch of this epoch.</summary>
     public int LastSequence => LastBatch?.LastSequence ?? -1;
 
     public long LastOffset => LastBatch?.LastOffset ?? -1;

@@ -21,7 +21,7 @@ internal sealed class ProducerStateTable
 
     public long? FirstUnstableOffset => _transactions?.FirstUnstableOffset;
 
-    /// <summary>By producer id. The instances never change.</summary>
+    /// <summary>The states of all producers, by producer id. The instances never change.</summary>
     public IReadOnlyList<ProducerState> Producers => _producers is null ? [] : [.. _producers.Values.OrderBy(state => state.ProducerId)];
 
     public ProducerState? Find(long producerId) => _producers?.GetValueOrDefault(producerId);

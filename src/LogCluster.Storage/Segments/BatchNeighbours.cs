@@ -13,7 +13,10 @@ namespace LogCluster.Storage.Segments;
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct BatchNeighbours(long PreviousEnd, LeaderEpoch? PreviousEpoch, long NextOffset, LeaderEpoch? NextEpoch)
 {
-    /// <summary>Only compaction leaves a gap before a batch. In a log without gaps no wrong offset fits.</summary>
+    /// <summary>
+    /// True if the offsets of a batch fit between its neighbours. Only compaction leaves a gap before a batch. In a log without gaps no
+    /// wrong offset fits.
+    /// </summary>
     public bool HavePlaceFor(in RecordBatchHeader batch) =>
         batch.BaseOffset == PreviousEnd || (batch.BaseOffset > PreviousEnd && batch.NextOffset <= NextOffset);
 

@@ -65,7 +65,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     private sealed record StoredEntry(int Index, byte[] Bytes);
 
     /// <summary>
-    /// False when the file is missing, too short or unreadable. An index is only a hint: the caller reads the log instead.
+    /// Reads one entry. False when the file is missing, too short or unreadable. An index is only a hint: the caller reads the log instead.
     /// </summary>
     public bool TryRead(int index, Span<byte> entry)
     {

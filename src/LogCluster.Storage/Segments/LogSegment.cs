@@ -40,7 +40,7 @@ internal sealed class LogSegment
     /// </summary>
     private long _checked;
 
-    /// <summary>This process wrote everything from this position on, or checked it in recovery.</summary>
+    /// <summary>The position from which on this process wrote everything, or checked it in recovery.</summary>
     private int _writtenFrom;
 
     /// <param name="suffix">Of the names of its files, while they are not part of the log yet.</param>
@@ -226,7 +226,7 @@ internal sealed class LogSegment
     /// <summary>Recovery has checked the whole segment.</summary>
     public void OnRecovered() => _writtenFrom = 0;
 
-    /// <summary>From now on every read is checked.</summary>
+    /// <summary>Notes damage, so that every later read is checked.</summary>
     public void OnDamaged()
     {
         Volatile.Write(ref _writtenFrom, int.MaxValue);
@@ -354,7 +354,10 @@ internal sealed class LogSegment
         }
     }
 
-    /// <summary>False when the segment is retired, and the reader's view therefore outdated.</summary>
+    /// <summary>
+    /// Keeps the segment from being deleted while a reader uses it. False when the segment is retired, and the reader's view therefore
+    /// outdated.
+    /// </summary>
     public bool TryLease()
     {
         var leases = Volatile.Read(ref _leases);

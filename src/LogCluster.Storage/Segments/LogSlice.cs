@@ -24,7 +24,7 @@ public sealed class LogSlice : IByteRegion
 
     public int Length { get; private set; }
 
-    /// <summary>Null after <see cref="Dispose"/>.</summary>
+    /// <summary>The segment that the slice keeps from being deleted; null after <see cref="Dispose"/>.</summary>
     internal LogSegment? Segment => _leased;
 
     internal int Position => (int)_position;

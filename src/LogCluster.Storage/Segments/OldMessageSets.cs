@@ -8,7 +8,7 @@ namespace LogCluster.Storage.Segments;
 /// </summary>
 public static class OldMessageSets
 {
-    /// <summary>Of both old formats. The checksum covers everything from the magic on.</summary>
+    /// <summary>The position of the checksum in both old formats. It covers everything from the magic on.</summary>
     private const int ChecksumAt = 12;
 
     /// <summary>The reversed polynomial of CRC-32, which newer batches do not use.</summary>
@@ -43,7 +43,10 @@ public static class OldMessageSets
         return null;
     }
 
-    /// <summary>False also for a newer batch whose magic a disk has changed: then the checksum of the old formats is wrong.</summary>
+    /// <summary>
+    /// True if a message set of an old format begins at this position. False also for a newer batch whose magic a disk has changed: then
+    /// the checksum of the old formats is wrong.
+    /// </summary>
     public static bool IsAt(IDiskFile file, long position)
     {
         Span<byte> start = stackalloc byte[RecordBatchLayout.MagicAt + 1];

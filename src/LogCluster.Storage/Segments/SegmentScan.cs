@@ -32,7 +32,7 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
         TryReadToEnd(use, areHeadersCorrected: true);
     }
 
-    /// <summary>False if it stops before a whole batch.</summary>
+    /// <summary>Reads the remaining batches. False if it stops before a whole batch.</summary>
     private bool TryReadToEnd(Action<BatchReader> use, bool areHeadersCorrected)
     {
         using var reader = new BatchReader(segment.File, _position, fileBytes);

@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Segments;
 /// </summary>
 internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists)
 {
-    /// <summary>Null until the file is read.</summary>
+    /// <summary>The entries in memory; null until the file is read.</summary>
     private volatile Content? _content = exists ? null : Content.Empty;
 
     /// <summary>The last entries, which are only in memory.</summary>
@@ -40,7 +40,10 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         }
     }
 
-    /// <summary>Null when the file is damaged: an incomplete entry, an unknown version, or offsets that do not ascend.</summary>
+    /// <summary>
+    /// Reads the entries from the file. Null when the file is damaged: an incomplete entry, an unknown version, or offsets that do not
+    /// ascend.
+    /// </summary>
     public AbortedTransaction[]? Load()
     {
         if (!disk.FileExists(Path))
@@ -148,7 +151,9 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         return false;
     }
 
-    /// <summary>Immutable. Its successor may share its array, and uses only the part behind these entries.</summary>
+    /// <summary>
+    /// The entries with their checksum. Immutable: a successor may share the array, and uses only the part behind these entries.
+    /// </summary>
     private sealed record Content(ArraySegment<AbortedTransaction> Entries, uint Checksum)
     {
         public static Content Empty { get; } = new(ArraySegment<AbortedTransaction>.Empty, 0);
@@ -186,7 +191,7 @@ public readonly record struct AbortedTransaction(long ProducerId, long FirstOffs
     public const int EntryBytes = 34;
     private const short Version = 0;
 
-    /// <summary>Null for an unknown version.</summary>
+    /// <summary>Decodes one entry; null for an unknown version.</summary>
     public static AbortedTransaction? TryRead(ReadOnlySpan<byte> entry)
     {
         if (BinaryPrimitives.ReadInt16BigEndian(entry) != Version)

@@ -14,7 +14,7 @@ internal sealed class TransactionIndexChecksums
     private readonly IDisk _disk;
     private readonly string _path;
 
-    /// <summary>By base offset.</summary>
+    /// <summary>The stored checksums, by the base offset of their segments.</summary>
     private Dictionary<long, long> _stored = [];
 
     /// <param name="exists">The directory has the file. Most logs have no aborted transaction, and so no file.</param>

@@ -59,7 +59,7 @@ internal sealed class MemoryDisk(TimeProvider time) : IDisk
 
     public bool TryFlushAll(string directory) => true;
 
-    /// <summary>Always succeeds, because the disk has one node.</summary>
+    /// <summary>Pretends to lock a file, which always succeeds, because the disk has one node.</summary>
     public IDisposable? TryLock(string path) => Open(path, DiskOpen.OpenOrCreate);
 
     public long GetFreeBytes(string directory) => CapacityBytes;
@@ -88,6 +88,6 @@ internal sealed class MemoryDisk(TimeProvider time) : IDisk
 
     private static FileNotFoundException Missing(string path) => new($"There is no file {path}.", path);
 
-    /// <summary>Its files and folders by name.</summary>
+    /// <summary>A directory in memory, with its files and folders by name.</summary>
     private sealed class Folder() : ConcurrentDictionary<string, object>(concurrencyLevel: 1, capacity: 7, StringComparer.Ordinal);
 }

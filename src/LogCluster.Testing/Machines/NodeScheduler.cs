@@ -10,7 +10,7 @@ internal sealed class NodeScheduler(Action<Exception> onCrash) : Synchronization
     private readonly Lock _sync = new();
     private readonly List<(SendOrPostCallback Callback, object? State)> _held = [];
 
-    /// <summary>Null while the node runs. Completes when its last callback has returned.</summary>
+    /// <summary>The pause of the node. Null while the node runs. Completes when its last callback has returned.</summary>
     private TaskCompletionSource? _pause;
     private int _runningCount;
     private bool _hasEnded;

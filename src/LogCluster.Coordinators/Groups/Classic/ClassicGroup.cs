@@ -50,7 +50,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public int Generation { get; set; }
 
-    /// <summary>Null for a simple group, which has offsets but never had members.</summary>
+    /// <summary>
+    /// The kind of the members, such as consumer or connect. Null for a simple group, which has offsets but never had members.
+    /// </summary>
     public string? ProtocolType { get; private set; }
 
     public string? Protocol { get; set; }
@@ -73,7 +75,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public HostTimer? SyncTimer { get; set; }
 
-    /// <summary>In the order in which they joined.</summary>
+    /// <summary>The members, in the order in which they joined.</summary>
     public IList<ClassicMember> Members => _members.Values;
 
     public int PendingMemberCount => _pendingMembers.Count;
@@ -176,8 +178,8 @@ internal sealed class ClassicGroup(string id) : Group(id)
     private bool CanMoveTo(ClassicGroupState state) => Array.Find(Transitions, transition => transition.To == state).From.Contains(State);
 
     /// <summary>
-    /// Throws <see cref="InvalidDataException"/> for a record that no coordinator writes: one with duplicate members, or with members but
-    /// no protocol.
+    /// Checks a record before it is applied. Throws <see cref="InvalidDataException"/> for a record that no coordinator writes: one with
+    /// duplicate members, or with members but no protocol.
     /// </summary>
     public static void Check(GroupMetadataValue record)
     {
@@ -260,7 +262,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
             Sessions.Restart(this, member, member.SessionTimeoutMs, decision);
     }
 
-    /// <summary>Only consumers reveal which topics they read.</summary>
+    /// <summary>Says whether offsets of this group may be deleted. Only consumers reveal which topics they read.</summary>
     public override ErrorCode ValidateOffsetDeletion() => IsEmpty || IsConsumerGroup ? ErrorCode.None : ErrorCode.NonEmptyGroup;
 
     public override long? RetentionStartMs(CommittedOffset offset)
@@ -304,7 +306,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
 /// <summary>The state of a classic group, with the names that DescribeGroups and ListGroups return.</summary>
 internal enum ClassicGroupState
 {
-    /// <summary>No members. The group may have committed offsets and members that are about to join.</summary>
+    /// <summary>The group has no members. It may have committed offsets, and members that are about to join.</summary>
     Empty,
 
     /// <summary>Waiting for every member to join again.</summary>

@@ -23,7 +23,7 @@ internal sealed class ClassicMember
 
     public required string ProtocolType { get; init; }
 
-    /// <summary>In the member's order of preference.</summary>
+    /// <summary>The protocols that the member supports, in its order of preference.</summary>
     public required IReadOnlyList<MemberProtocol> Protocols { get; set; }
 
     public ReadOnlyMemory<byte> Assignment { get; set; }
@@ -45,7 +45,7 @@ internal sealed class ClassicMember
     /// <summary>A member with a pending request counts as alive. A new member does not, because its client may be gone.</summary>
     public bool IsExcusedFromHeartbeat => !IsNew && (PendingJoin is not null || PendingSync is not null);
 
-    /// <summary>The same member with another id and without pending requests.</summary>
+    /// <summary>Returns a copy of the member with another id and without pending requests.</summary>
     public ClassicMember WithId(string id) =>
         new()
         {
@@ -73,7 +73,9 @@ internal sealed class ClassicMember
 
     public bool Supports(string protocol) => Protocols.Any(candidate => candidate.Name == protocol);
 
-    /// <summary>Empty when there is no protocol, or the member does not support it.</summary>
+    /// <summary>
+    /// Returns the member's subscription for a protocol. Empty when there is no protocol, or the member does not support it.
+    /// </summary>
     public ReadOnlyMemory<byte> MetadataOf(string? protocol) => Protocols.FirstOrDefault(candidate => candidate.Name == protocol).Metadata;
 
     public bool HasSameProtocols(IReadOnlyList<MemberProtocol> protocols) =>

@@ -182,7 +182,7 @@ internal sealed record JoinCommand
 
     public string GroupId { get; }
 
-    /// <summary>Empty when the member has no id yet.</summary>
+    /// <summary>The id that the member got from an earlier join; empty if it has none yet.</summary>
     public string MemberId { get; }
 
     public string? InstanceId { get; }

@@ -39,7 +39,10 @@ internal static class ProtocolSelection
 /// </summary>
 internal static class GroupSubscriptions
 {
-    /// <summary>Null for groups of other types, and when a subscription cannot be decoded.</summary>
+    /// <summary>
+    /// Returns the topics that the members of a consumer group subscribe to. Null for groups of other types, and when a subscription cannot
+    /// be decoded.
+    /// </summary>
     public static IReadOnlySet<string>? TopicsOf(ClassicGroup group)
     {
         if (!group.IsConsumerGroup)

@@ -158,7 +158,7 @@ internal sealed record SyncCommand(
     string? ProtocolName
 )
 {
-    /// <summary>By member id. If a member occurs twice, the last assignment counts.</summary>
+    /// <summary>The assignments that the leader sent, by member id. If a member occurs twice, the last assignment counts.</summary>
     public required IReadOnlyDictionary<string, ReadOnlyMemory<byte>> Assignments { get; init; }
 
     public static SyncCommand From(SyncGroupRequest request)

@@ -34,7 +34,7 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
 
     public bool Uses(string regex) => _regexes.Contains(regex);
 
-    /// <summary>Null until the regular expression is resolved.</summary>
+    /// <summary>Returns the topics that match a regular expression; null until it is resolved.</summary>
     public ValueSet<string>? MatchesOf(string regex) => _resolved.GetValueOrDefault(regex);
 
     public override bool HasOtherOwner(ConsumerMember member, TopicIdPartition item) =>

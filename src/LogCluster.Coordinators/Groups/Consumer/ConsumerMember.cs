@@ -10,7 +10,7 @@ internal sealed record ConsumerMember : OwningMember<TopicIdPartition>
 {
     public ValueSet<string> Topics { get; init; } = ValueSet<string>.Empty;
 
-    /// <summary>Empty if the member has none.</summary>
+    /// <summary>The regular expression by which the member subscribes; empty if it has none.</summary>
     public string Regex { get; init; } = "";
 
     public string? Assignor { get; init; }

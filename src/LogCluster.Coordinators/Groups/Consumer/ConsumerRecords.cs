@@ -11,7 +11,7 @@ namespace LogCluster.Coordinators.Groups.Consumer;
 /// <summary>Converts between a consumer group and Kafka's records of it.</summary>
 internal sealed class ConsumerRecords(string groupId) : IModernRecords<ConsumerMember, ValueSet<TopicIdPartition>>
 {
-    /// <summary>Null for a key of another kind of group.</summary>
+    /// <summary>Returns the id of the consumer group that a record belongs to; null for a key of another kind of group.</summary>
     public static string? GroupIdOf(IGroupRecordKey key) =>
         key switch
         {

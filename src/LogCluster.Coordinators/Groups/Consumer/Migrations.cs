@@ -18,7 +18,7 @@ internal static class Migrations
     public static MigrationPolicy PolicyOf(NodeConfig config) =>
         Enum.Parse<MigrationPolicy>(config.GroupConsumerMigrationPolicy!, ignoreCase: true);
 
-    /// <summary>Null if the group can become a consumer group.</summary>
+    /// <summary>Checks whether a classic group can become a consumer group; null if it can.</summary>
     public static Fault? CheckUpgrade(ClassicGroup group, NodeConfig config) =>
         ObstacleOf(group, config) is { } obstacle
             ? new(

@@ -13,7 +13,7 @@ namespace LogCluster.Coordinators.Groups.Consumer;
 /// </summary>
 internal sealed class RegexResolver
 {
-    /// <summary>About half a second, and enough for a hundred thousand topics.</summary>
+    /// <summary>The limit of work for one regular expression: about half a second, and enough for a hundred thousand topics.</summary>
     private const long StepsMax = 50_000_000;
 
     /// <summary>A burst of new topics causes one resolution in this time.</summary>
@@ -22,7 +22,7 @@ internal sealed class RegexResolver
     private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
     private bool _isRunning;
 
-    /// <summary>Null for a valid expression in RE2's syntax.</summary>
+    /// <summary>Checks that a regular expression has RE2's syntax; null if it has.</summary>
     public static Fault? Validate(string regex)
     {
         try
@@ -39,7 +39,7 @@ internal sealed class RegexResolver
         }
     }
 
-    /// <summary>Null unless the last attempt ran out of steps.</summary>
+    /// <summary>Returns the error for an expression whose last attempt ran out of steps; otherwise null.</summary>
     public Fault? FaultOf(string regex) =>
         _attempts.GetValueOrDefault(regex)?.IsOutOfSteps == true
             ? new(ErrorCode.InvalidRegularExpression, "SubscribedTopicRegex takes too long to match. Simplify it, or list the topics.")

@@ -30,7 +30,7 @@ internal class MemberRules
     /// <summary>A member that hangs may still send heartbeats, so its session alone is not enough.</summary>
     public virtual bool IsFencedBy(MemberTimeout timeout) => true;
 
-    /// <summary>Only a higher group epoch leads to a new target assignment.</summary>
+    /// <summary>Returns the group epoch after a change. Only a higher group epoch leads to a new target assignment.</summary>
     public virtual int NextEpoch(int epoch, RebalanceCause cause) => epoch + 1;
 
     /// <summary>A member that sends all its fields has had an error, and may have missed its assignment.</summary>

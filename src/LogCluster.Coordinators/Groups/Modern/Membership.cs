@@ -9,7 +9,9 @@ internal static class Membership
         where TMember : ModernMember, new()
         where TTarget : class
     {
-        /// <summary>Null if the member is known, and no other member has taken over its instance id.</summary>
+        /// <summary>
+        /// Checks the ids of a heartbeat. Null if the member is known, and no other member has taken over its instance id.
+        /// </summary>
         public Fault? CheckIdentity(string memberId, string? instanceId)
         {
             if (instanceId is null)
@@ -21,7 +23,7 @@ internal static class Membership
                 : new(ErrorCode.FencedInstanceId, $"Member {Excerpt.Of(owner.Id)} has taken over instance id {Excerpt.Of(instanceId!)}.");
         }
 
-        /// <summary>Null if the member may join. A member that repeats its join always may.</summary>
+        /// <summary>Checks a join. Null if the member may join. A member that repeats its join always may.</summary>
         /// <param name="mayEvict">The classic protocol cannot release an instance id, so there the newest client wins.</param>
         public Fault? CheckJoin(string memberId, string? instanceId, GroupDecisionBuilder decision, bool mayEvict = false)
         {
@@ -122,7 +124,7 @@ internal static class Membership
         }
     }
 
-    /// <summary>Null if a heartbeat may come with this epoch.</summary>
+    /// <summary>Checks the member epoch of a heartbeat; null if the member may send it.</summary>
     /// <param name="ownsOnlyAssigned">Such a member may use its previous epoch: it has only missed a response.</param>
     public static Fault? CheckEpoch(this ModernMember member, int epoch, bool ownsOnlyAssigned) =>
         epoch == member.Epoch || (epoch < member.Epoch && epoch == member.PreviousEpoch && ownsOnlyAssigned)
@@ -142,7 +144,7 @@ internal static class Membership
         return epoch > 0 && found is not ModernGroup ? fault with { Code = ErrorCode.UnknownMemberId } : fault;
     }
 
-    /// <summary>Null if the fields that all kinds of heartbeats have are valid.</summary>
+    /// <summary>Checks the fields that all kinds of heartbeats have; null if they are valid.</summary>
     public static string? FlawOf(string groupId, string memberId, int epoch, string? instanceId, string? rackId) =>
         epoch switch
         {

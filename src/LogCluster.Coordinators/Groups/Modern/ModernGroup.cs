@@ -18,13 +18,13 @@ internal abstract class ModernGroup(string id) : Group(id)
 
     public int Epoch { get; protected set; } = InitialEpoch;
 
-    /// <summary>Of the topics as they were in <see cref="Epoch"/>.</summary>
+    /// <summary>The hash of the subscribed topics as they were in <see cref="Epoch"/>.</summary>
     public long MetadataHash { get; protected set; }
 
     /// <summary>The group epoch for which the target assignment was computed.</summary>
     public int AssignmentEpoch { get; protected set; } = InitialEpoch;
 
-    /// <summary>When that happened; 0 if the next assignment need not wait (KIP-1263).</summary>
+    /// <summary>When the target assignment was computed; 0 if the next one need not wait (KIP-1263).</summary>
     public long AssignedAtMs { get; protected set; }
 
     /// <summary>The timestamp of the last record of the group.</summary>
@@ -41,7 +41,10 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// <summary>Applies a record of this kind of group; the value is null for a tombstone.</summary>
     public abstract void Apply(IGroupRecordKey key, IGroupRecordValue? value);
 
-    /// <summary>As in a classic group, the offset of an idle partition survives a restart of all members.</summary>
+    /// <summary>
+    /// Returns when the retention time of an offset began. As in a classic group, the offset of an idle partition survives a restart of all
+    /// members.
+    /// </summary>
     public override long? RetentionStartMs(CommittedOffset offset) =>
         IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
 
@@ -70,7 +73,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     private readonly SortedDictionary<string, string> _staticMembers = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, TTarget> _targets = new(StringComparer.Ordinal);
 
-    /// <summary>In the order of their ids.</summary>
+    /// <summary>The members, in the order of their ids.</summary>
     public IReadOnlyCollection<TMember> Members => _members.Values;
 
     public abstract IModernRecords<TMember, TTarget> Records { get; }
@@ -95,7 +98,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     public TMember? FindStatic(string? instanceId) =>
         instanceId is not null && _staticMembers.TryGetValue(instanceId, out var memberId) ? Find(memberId) : null;
 
-    /// <summary>Null until a target assignment includes the member.</summary>
+    /// <summary>Returns what the member should own in the end; null until a target assignment includes it.</summary>
     public TTarget? TargetOf(string memberId) => _targets.GetValueOrDefault(memberId);
 
     /// <summary>
@@ -124,7 +127,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     protected TMember FindOrNew(string memberId) => Find(memberId) ?? new TMember { Id = memberId };
 
-    /// <summary>Null removes the member.</summary>
+    /// <summary>Adds or replaces a member; null removes it.</summary>
     protected void SetMember(string memberId, TMember? member)
     {
         var before = Find(memberId);

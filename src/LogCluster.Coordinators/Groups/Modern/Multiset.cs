@@ -8,7 +8,7 @@ internal sealed class Multiset<T>
 {
     private readonly Dictionary<T, int> _counts = [];
 
-    /// <summary>Each item once, in no particular order.</summary>
+    /// <summary>The distinct items, in no particular order.</summary>
     public IReadOnlyCollection<T> Items => _counts.Keys;
 
     public int CountOf(T item) => _counts.GetValueOrDefault(item);

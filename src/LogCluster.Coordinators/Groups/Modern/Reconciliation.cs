@@ -55,7 +55,7 @@ internal static class Reconciliation
             bool HasRevoked(ImmutableSortedDictionary<T, int> items) => items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
         }
 
-        /// <summary>Null if a known member may send this heartbeat, which is no join.</summary>
+        /// <summary>Checks a heartbeat that is no join; null if a known member may send it.</summary>
         public Fault? CheckHeartbeat(string memberId, string? instanceId, int epoch, ValueSet<T>? reported)
         {
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
@@ -100,7 +100,7 @@ internal abstract record OwningMember<T> : ModernMember
 {
     public static readonly ImmutableSortedDictionary<T, int> Nothing = ImmutableSortedDictionary<T, int>.Empty;
 
-    /// <summary>Each item with the epoch in which the member got it (KIP-1251).</summary>
+    /// <summary>The items that the member owns, each with the epoch in which it got it (KIP-1251).</summary>
     public ImmutableSortedDictionary<T, int> Assigned { get; init; } = Nothing;
 
     /// <summary>The items that the member has to revoke. It owns them until it has.</summary>
@@ -108,7 +108,7 @@ internal abstract record OwningMember<T> : ModernMember
 
     public IEnumerable<T> Owned => Assigned.Keys.Concat(Revoking.Keys);
 
-    /// <summary>Null if the member does not own the item.</summary>
+    /// <summary>Returns the epoch in which the member got an item; null if it does not own the item.</summary>
     public int? OwnedSince(T item) => Assigned.TryGetValue(item, out var epoch) || Revoking.TryGetValue(item, out epoch) ? epoch : null;
 
     public bool HasAssignmentOf(OwningMember<T> other) => Assigned == other.Assigned || Assigned.Keys.SequenceEqual(other.Assigned.Keys);

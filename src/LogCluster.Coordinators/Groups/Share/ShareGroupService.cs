@@ -73,7 +73,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             return group.Changes.Begin(group, startOffsets, [], decision);
         });
 
-    /// <summary>Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.</summary>
+    /// <summary>Deletes the states of an empty group for these topics, or for all. Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.</summary>
     /// <param name="topicIds">Null for all topics, before the group itself is deleted.</param>
     public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds) =>
         ChangeAsync(groupId, creates: false, (group, decision) =>

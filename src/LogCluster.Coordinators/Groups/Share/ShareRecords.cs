@@ -10,7 +10,7 @@ namespace LogCluster.Coordinators.Groups.Share;
 /// <summary>Converts between a share group and Kafka's records of it.</summary>
 internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember, ValueSet<TopicIdPartition>>
 {
-    /// <summary>Null for a key of another kind of group.</summary>
+    /// <summary>Returns the id of the share group that a record belongs to; null for a key of another kind of group.</summary>
     public static string? GroupIdOf(IGroupRecordKey key) =>
         key switch
         {

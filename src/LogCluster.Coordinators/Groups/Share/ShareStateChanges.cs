@@ -13,7 +13,7 @@ namespace LogCluster.Coordinators.Groups.Share;
 /// </summary>
 internal sealed class ShareStateChanges
 {
-    /// <summary>Longer than the calls of a change can take. It matters if the last step never comes.</summary>
+    /// <summary>How long a change may stay unfinished, in case its last step never comes. That is longer than its calls can take.</summary>
     private const int LeaseMs = 20_000;
 
     private StateChange? _running;

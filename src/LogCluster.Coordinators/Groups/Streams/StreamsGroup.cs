@@ -17,7 +17,10 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     private readonly Multiset<(string ProcessId, StreamsTask Task)> _copies = new();
     private bool _isValidated;
 
-    /// <summary>By member id. No record has it, so a new coordinator waits for the next reports.</summary>
+    /// <summary>
+    /// The progress of tasks that the members have reported, by member id. No record has it, so a new coordinator waits for the next
+    /// reports.
+    /// </summary>
     private readonly Dictionary<string, TaskProgress> _progress = new(StringComparer.Ordinal);
 
     /// <summary>Derived state.</summary>
@@ -31,7 +34,7 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
 
     public StreamsTopology Topology { get; private set; } = StreamsTopology.None;
 
-    /// <summary>As it was configured in the current epoch.</summary>
+    /// <summary>How standby tasks are placed, as it was configured in the current epoch.</summary>
     public StandbyPolicy? Standbys { get; private set; }
 
     /// <summary>The member that asked all others to stop. Derived state, which ends with the last member.</summary>

@@ -9,10 +9,10 @@ namespace LogCluster.Coordinators.Groups.Streams;
 /// <summary>Converts between a streams group and Kafka's records of it.</summary>
 internal sealed class StreamsRecords(string groupId) : IModernRecords<StreamsMember, ValueSet<StreamsTask>>
 {
-    /// <summary>These records count the states of a member from 1.</summary>
+    /// <summary>The number of a member's first state in these records.</summary>
     private const int FirstState = 1;
 
-    /// <summary>Null for a key of another kind of group.</summary>
+    /// <summary>Returns the id of the streams group that a record belongs to; null for a key of another kind of group.</summary>
     public static string? GroupIdOf(IGroupRecordKey key) =>
         key switch
         {

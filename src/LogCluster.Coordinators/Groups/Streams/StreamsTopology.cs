@@ -17,7 +17,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
     private readonly ILookup<string, string> _inputs = Edges(value).ToLookup(edge => edge.Id, edge => edge.Topic, StringComparer.Ordinal);
     private readonly ILookup<string, string> _readers = Edges(value).ToLookup(edge => edge.Topic, edge => edge.Id, StringComparer.Ordinal);
 
-    /// <summary>Its record, with the subtopologies in the order of their ids. Do not change it.</summary>
+    /// <summary>The record of the topology, with the subtopologies in the order of their ids. Do not change it.</summary>
     public StreamsGroupTopologyValue Value { get; } =
         new() { Epoch = value.Epoch, Subtopologies = [.. value.Subtopologies.OrderBy(part => part.SubtopologyId, StringComparer.Ordinal)] };
 
@@ -42,7 +42,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
         where task.Partition < image.FindTopic(topic)?.Partitions.Count
         select new TopicPartition(topic, task.Partition);
 
-    /// <summary>Null if a group can run this topology once its topics exist.</summary>
+    /// <summary>Checks the topology; null if a group can run it once its topics exist.</summary>
     public Fault? Validate()
     {
         if (Value.Subtopologies.Exists(part => part.SourceTopicRegex.Count > 0))

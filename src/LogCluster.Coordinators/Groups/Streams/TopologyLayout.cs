@@ -47,14 +47,14 @@ internal sealed class TopologyLayout
 
     public StreamsTopology Topology { get; }
 
-    /// <summary>Null when the topology can run.</summary>
+    /// <summary>Why the topology cannot run yet; null when it can.</summary>
     public StreamsStatus? Problem { get; }
 
     private List<StreamsGroupTopologyValue.TopicInfo> Missing { get; } = [];
 
     public int PartitionCountOf(string topic) => _counts.GetValueOrDefault(topic);
 
-    /// <summary>0 for an unknown subtopology.</summary>
+    /// <summary>Returns the number of tasks of a subtopology; 0 for an unknown one.</summary>
     public int TaskCountOf(string subtopology) => Topology.InputsOf(subtopology).Select(PartitionCountOf).DefaultIfEmpty().Max();
 
     /// <summary>The active tasks; none while there is a problem.</summary>
@@ -127,7 +127,7 @@ internal sealed class TopologyLayout
 /// <summary>A condition of a streams group that its members learn with each heartbeat.</summary>
 internal sealed record StreamsStatus(StreamsStatusCode Code, string Detail);
 
-/// <summary>With the numbers of KIP-1071.</summary>
+/// <summary>The problems that a heartbeat reports to a streams member, with the numbers of KIP-1071.</summary>
 internal enum StreamsStatusCode : sbyte
 {
     StaleTopology,

@@ -15,7 +15,9 @@ public sealed class JournalLink : IJournaledLog
 
     internal PartitionLog Owner { get; }
 
-    /// <summary>Null while the journal has nothing of this log. Use it under the lock of the log.</summary>
+    /// <summary>
+    /// The part of this log that the journal has. Null while the journal has nothing of this log. Use it under the lock of the log.
+    /// </summary>
     internal JournaledTail? Tail => _tail;
 
     TopicPartition IJournaledLog.Partition => _log.Partition;

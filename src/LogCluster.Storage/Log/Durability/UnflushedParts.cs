@@ -27,7 +27,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     private long _flushedNameChanges;
     private bool _isDirectoryNew;
 
-    /// <summary>For a log that was just opened.</summary>
+    /// <summary>Finds what is not flushed in a log that was just opened.</summary>
     /// <param name="isUnclean">Only the recovery point tells what was flushed.</param>
     public static UnflushedParts Of(IDisk disk, string directory, LoadedLog loaded, bool isUnclean, long nowMs)
     {

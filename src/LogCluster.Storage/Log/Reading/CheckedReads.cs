@@ -104,7 +104,7 @@ public static class CheckedReads
         return walker.NextPosition != end;
     }
 
-    /// <summary>False if the log has another segment there now.</summary>
+    /// <summary>Checks the batches of a read. False if the log has another segment there now.</summary>
     private static bool TryCheck(PartitionLog log, long offset, LogSegment segment, ref ReadResult read)
     {
         var (slice, view) = (read.Slice!, log.View);

@@ -51,7 +51,7 @@ internal static class LogReader
         return true;
     }
 
-    /// <summary>Null when the view is outdated.</summary>
+    /// <summary>Reads from one view of the log; null when the view is outdated.</summary>
     private static ReadResult? TryRead(LogView view, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
     {
         if (offset < view.LogStartOffset || offset > view.LogEndOffset)

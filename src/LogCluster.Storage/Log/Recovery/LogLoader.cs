@@ -154,7 +154,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>
-    /// Each segment needs one at its start: when retention has deleted the segments before, only it knows their producers.
+    /// Writes the snapshot of the producers for a segment. Each segment needs one at its start: when retention has deleted the segments
+    /// before, only it knows their producers.
     /// </summary>
     private void RebuildSnapshot(List<LogSegment> segments, long baseOffset)
     {
@@ -198,7 +199,7 @@ internal sealed class LogLoader
 
     private bool IsWhole(IndexFile file, int entryBytes) => _disk.Stat(file.Path).LengthBytes % entryBytes == 0;
 
-    /// <summary>After a clean stop: walks from the last index entry to the end, which usually takes one read.</summary>
+    /// <summary>Finds the end of a segment after a clean stop. It walks from the last index entry, which usually takes one read.</summary>
     private (long EndOffset, bool Truncated) FindTail(List<LogSegment> segments, int index)
     {
         var segment = segments[index];
@@ -392,18 +393,18 @@ internal sealed class LogLoader
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct LogOpenOptions
 {
-    /// <summary>From the log start checkpoint. The first segment may start below or above it.</summary>
+    /// <summary>The log start offset from its checkpoint. The first segment may start below or above it.</summary>
     public long LogStartOffset { get; init; }
 
     /// <summary>Everything below was durable. After a crash, the segments from here on are recovered.</summary>
     public long RecoveryPoint { get; init; }
 
-    /// <summary>From its checkpoint: the log had all offsets below.</summary>
+    /// <summary>The high watermark from its checkpoint: the log had all offsets below.</summary>
     public long HighWatermark { get; init; }
 
     /// <summary>
-    /// Below it the log was compacted, so segments may have lost their last batches. A gap between two later segments means that the first
-    /// one lost its end in a crash. Null for a log that was never compacted.
+    /// The offset from the cleaner's checkpoint. Below it the log was compacted, so segments may have lost their last batches. A gap
+    /// between two later segments means that the first one lost its end in a crash. Null for a log that was never compacted.
     /// </summary>
     public long? CompactedOffset { get; init; }
 

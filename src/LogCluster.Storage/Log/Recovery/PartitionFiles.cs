@@ -36,8 +36,8 @@ internal sealed class PartitionFiles
         ];
 
     /// <summary>
-    /// Throws <see cref="IOException"/>, and changes nothing, for a log with message sets of an old format. As for any file that could not
-    /// be opened, the replica then keeps the log.
+    /// Tidies the directory of a partition, and lists its files. Throws <see cref="IOException"/>, and changes nothing, for a log with
+    /// message sets of an old format. As for any file that could not be opened, the replica then keeps the log.
     /// </summary>
     public static PartitionFiles CleanUp(IDisk disk, string directory)
     {
