@@ -156,7 +156,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     /// <summary>DescribeCluster on a controller without a cluster: an empty cluster id, and the controller itself.</summary>
     private sealed class BlankControllerHandler(NodeId self) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
     {
-        protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
+        protected override Admission Authorize(DescribeClusterRequest request, RequestContext context) =>
             RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
         protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context) =>

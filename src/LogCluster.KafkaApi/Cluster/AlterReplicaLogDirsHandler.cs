@@ -16,7 +16,7 @@ namespace LogCluster.KafkaApi.Cluster;
 public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, PartitionTable partitionTable, DirectoryMoves moves)
     : ApiHandler<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>
 {
-    protected override Verdict Authorize(AlterReplicaLogDirsRequest request, RequestContext context) =>
+    protected override Admission Authorize(AlterReplicaLogDirsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Respond(request, (_, _) => fault.Code));
 
     protected override IEnumerable<string> ChangesOf(AlterReplicaLogDirsRequest request, AlterReplicaLogDirsResponse response) =>

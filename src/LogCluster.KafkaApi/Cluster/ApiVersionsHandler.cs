@@ -17,7 +17,7 @@ namespace LogCluster.KafkaApi.Cluster;
 public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, NodeId self, string clusterId, bool isController)
     : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
-    protected override Verdict Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
+    protected override Admission Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
 
     protected override ValueTask<ApiVersionsResponse?> HandleAsync(ApiVersionsRequest request, RequestContext context)
     {

@@ -16,7 +16,7 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHan
     /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
     private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();
 
-    protected override Verdict Authorize(BrokerHeartbeatRequest request, RequestContext context) =>
+    protected override Admission Authorize(BrokerHeartbeatRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<BrokerHeartbeatResponse?> HandleAsync(BrokerHeartbeatRequest request, RequestContext context)

@@ -173,7 +173,7 @@ public sealed class ControllerHandler<TRequest, TResponse>(
     /// <summary>See <see cref="ChangesOf"/>.</summary>
     public Func<TRequest, TResponse, IEnumerable<string>> Changes { get; init; } = (_, _) => [];
 
-    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+    protected override Admission Authorize(TRequest request, RequestContext context) =>
         Require(context.Access.Check(needs, Resource.Cluster), fault => reject(request, fault));
 
     protected override IEnumerable<string> ChangesOf(TRequest request, TResponse response) => Changes(request, response);

@@ -27,7 +27,7 @@ public sealed class DescribeClusterHandler(
     private sbyte OwnEndpointType => isController ? ControllersEndpointType : BrokersEndpointType;
 
     /// <summary>Every client needs the brokers, but only administrators need the controllers.</summary>
-    protected override Verdict Authorize(DescribeClusterRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeClusterRequest request, RequestContext context) =>
         isController
             ? Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault =>
                 new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }

@@ -18,7 +18,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable) : ApiH
     /// <summary>The first version with the size of the disk.</summary>
     private const short CapacityVersion = 4;
 
-    protected override Verdict Authorize(DescribeLogDirsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeLogDirsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<DescribeLogDirsResponse?> HandleAsync(DescribeLogDirsRequest request, RequestContext context)

@@ -13,7 +13,7 @@ public sealed class DescribeQuorumHandler(ControllerClient controller) : ApiHand
     private const short NodesVersion = 2;
 
     /// <summary>Only a node may announce a stop, because that delays the stops of others.</summary>
-    protected override Verdict Authorize(DescribeQuorumRequest request, RequestContext context)
+    protected override Admission Authorize(DescribeQuorumRequest request, RequestContext context)
     {
         var announcesStop = request.Topics.Exists(topic =>
             topic.Partitions.Exists(partition => partition.StoppingNode != NodeId.None.Value)

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// </summary>
 public sealed class EnvelopeHandler(LocalController controller) : ApiHandler<EnvelopeRequest, EnvelopeResponse>
 {
-    protected override Verdict Authorize(EnvelopeRequest request, RequestContext context) =>
+    protected override Admission Authorize(EnvelopeRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<EnvelopeResponse?> HandleAsync(EnvelopeRequest request, RequestContext context)

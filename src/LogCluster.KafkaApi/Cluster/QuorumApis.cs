@@ -37,7 +37,7 @@ public static class QuorumApis
 /// <summary>Vote 0-2 (KIP-595), from version 2 on also a pre-vote (KIP-996): a candidate asks a voter.</summary>
 public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, VoteResponse>
 {
-    protected override Verdict Authorize(VoteRequest request, RequestContext context) =>
+    protected override Admission Authorize(VoteRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<VoteResponse?> HandleAsync(VoteRequest request, RequestContext context)
@@ -68,7 +68,7 @@ public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, V
 /// <summary>BeginQuorumEpoch 0-1 (KIP-595): a new leader announces itself, from version 1 on with its address (KIP-853).</summary>
 public sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<BeginQuorumEpochRequest, BeginQuorumEpochResponse>
 {
-    protected override Verdict Authorize(BeginQuorumEpochRequest request, RequestContext context) =>
+    protected override Admission Authorize(BeginQuorumEpochRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<BeginQuorumEpochResponse?> HandleAsync(BeginQuorumEpochRequest request, RequestContext context)
@@ -104,7 +104,7 @@ public sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<Be
 /// <summary>EndQuorumEpoch 0-1 (KIP-595): a leader resigns and names its preferred successors.</summary>
 public sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<EndQuorumEpochRequest, EndQuorumEpochResponse>
 {
-    protected override Verdict Authorize(EndQuorumEpochRequest request, RequestContext context) =>
+    protected override Admission Authorize(EndQuorumEpochRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<EndQuorumEpochResponse?> HandleAsync(EndQuorumEpochRequest request, RequestContext context)

@@ -25,7 +25,7 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
 
     public override bool IsPipelined => true;
 
-    protected override Verdict Authorize(FetchRequest request, RequestContext context) =>
+    protected override Admission Authorize(FetchRequest request, RequestContext context) =>
         RequireNode(context, fault =>
             new()
             {
@@ -112,7 +112,7 @@ public sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fetch
     /// <summary>The largest part, whatever the request asks for.</summary>
     private static int BytesMax => Knob.Of(8 << 20, min: 256);
 
-    protected override Verdict Authorize(FetchSnapshotRequest request, RequestContext context) =>
+    protected override Admission Authorize(FetchSnapshotRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<FetchSnapshotResponse?> HandleAsync(FetchSnapshotRequest request, RequestContext context)

@@ -182,7 +182,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     /// <summary>Changes loggers of this node, which no other node knows. Returns null when that is done.</summary>
     protected virtual Fault? ChangeLoggers(TRequest request, TResource resource) => UnknownType(ConfigResource.BrokerLoggerType);
 
-    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+    protected override Admission Authorize(TRequest request, RequestContext context) =>
         Split(
             ResourcesOf(request),
             resource => CheckAccess(Describe(resource), context.Access),

@@ -25,7 +25,7 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, LiveConfig li
             + "incompatible broker. See the broker logs for more details."
     );
 
-    protected override Verdict Authorize(DescribeConfigsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeConfigsRequest request, RequestContext context) =>
         Split(
             request.Resources,
             resource =>

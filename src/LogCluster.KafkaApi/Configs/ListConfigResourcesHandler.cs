@@ -22,7 +22,7 @@ public sealed class ListConfigResourcesHandler(MetadataCache metadata) : ApiHand
         ConfigResource.GroupType,
     ];
 
-    protected override Verdict Authorize(ListConfigResourcesRequest request, RequestContext context) =>
+    protected override Admission Authorize(ListConfigResourcesRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<ListConfigResourcesResponse?> HandleAsync(ListConfigResourcesRequest request, RequestContext context)

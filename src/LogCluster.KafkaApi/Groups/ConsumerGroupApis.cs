@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Groups;
 public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>
 {
-    protected override Verdict Authorize(ConsumerGroupHeartbeatRequest request, RequestContext context) =>
+    protected override Admission Authorize(ConsumerGroupHeartbeatRequest request, RequestContext context) =>
         Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
             new() { ErrorCode = fault.Code }
         );
@@ -39,7 +39,7 @@ public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, Group
 public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>
 {
-    protected override Verdict Authorize(ConsumerGroupDescribeRequest request, RequestContext context) =>
+    protected override Admission Authorize(ConsumerGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
             id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),

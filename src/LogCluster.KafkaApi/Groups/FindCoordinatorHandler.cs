@@ -34,7 +34,7 @@ public sealed class FindCoordinatorHandler(
     /// <summary>Kafka's message for no error, in the versions with a single key.</summary>
     private const string NoErrorMessage = "NONE";
 
-    protected override Verdict Authorize(FindCoordinatorRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(FindCoordinatorRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<FindCoordinatorResponse?> HandleAsync(FindCoordinatorRequest request, RequestContext context)
     {

@@ -46,7 +46,7 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     /// <summary>The first version in which the protocol may be null.</summary>
     private const short NullProtocolVersion = 7;
 
-    protected override Verdict Authorize(JoinGroupRequest request, RequestContext context) =>
+    protected override Admission Authorize(JoinGroupRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault =>
             new() { ErrorCode = fault.Code, ProtocolName = context.Version < NullProtocolVersion ? "" : null }
         );
@@ -92,7 +92,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     /// <summary>The first version that must name type and protocol (KIP-559).</summary>
     private const short ProtocolVersion = 5;
 
-    protected override Verdict Authorize(SyncGroupRequest request, RequestContext context) =>
+    protected override Admission Authorize(SyncGroupRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<SyncGroupResponse?> HandleAsync(SyncGroupRequest request, RequestContext context)
@@ -119,7 +119,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
 /// <summary>Heartbeat 0-4: keeps the session of a member. REBALANCE_IN_PROGRESS asks the member to join again.</summary>
 public sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
-    protected override Verdict Authorize(HeartbeatRequest request, RequestContext context) =>
+    protected override Admission Authorize(HeartbeatRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) =>
@@ -132,7 +132,7 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
     /// <summary>The first version that names several members.</summary>
     private const short SeveralMembersVersion = 3;
 
-    protected override Verdict Authorize(LeaveGroupRequest request, RequestContext context) =>
+    protected override Admission Authorize(LeaveGroupRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<LeaveGroupResponse?> HandleAsync(LeaveGroupRequest request, RequestContext context)
@@ -153,7 +153,7 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
 /// </summary>
 public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
-    protected override Verdict Authorize(ListGroupsRequest request, RequestContext context) =>
+    protected override Admission Authorize(ListGroupsRequest request, RequestContext context) =>
         context.Access.Allows(AclOperation.Describe, Resource.Cluster)
             ? Allowed
             : Filter(response =>
@@ -169,7 +169,7 @@ public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<List
 /// </summary>
 public sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<DescribeGroupsRequest, DescribeGroupsResponse>
 {
-    protected override Verdict Authorize(DescribeGroupsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeGroupsRequest request, RequestContext context) =>
         Split(
             request.Groups,
             id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
@@ -188,7 +188,7 @@ public sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<
 /// <summary>DeleteGroups 0-3: deletes groups without members, together with their committed offsets.</summary>
 public sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues) : ApiHandler<DeleteGroupsRequest, DeleteGroupsResponse>
 {
-    protected override Verdict Authorize(DeleteGroupsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DeleteGroupsRequest request, RequestContext context) =>
         Split(
             request.GroupsNames,
             id => context.Access.Check(AclOperation.Delete, Resource.Group(id)),

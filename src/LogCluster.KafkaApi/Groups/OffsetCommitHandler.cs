@@ -17,7 +17,7 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
     /// <summary>The first version with topic ids (KIP-516).</summary>
     private const short TopicIdVersion = 10;
 
-    protected override Verdict Authorize(OffsetCommitRequest request, RequestContext context)
+    protected override Admission Authorize(OffsetCommitRequest request, RequestContext context)
     {
         var ofGroup = context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId));
         return Split(

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Groups;
 public sealed class OffsetDeleteHandler(GroupCoordinator groups, MetadataCache metadata)
     : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
-    protected override Verdict Authorize(OffsetDeleteRequest request, RequestContext context) =>
+    protected override Admission Authorize(OffsetDeleteRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code })
             .Then(() =>
                 Split(

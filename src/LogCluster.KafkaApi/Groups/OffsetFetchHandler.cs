@@ -25,7 +25,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
 
     private const long NoOffset = -1;
 
-    protected override Verdict Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<OffsetFetchResponse?> HandleAsync(OffsetFetchRequest request, RequestContext context)
     {

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Groups;
 public sealed class StreamsGroupHeartbeatHandler(TopicCreator topicCreator, GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
 {
-    protected override Verdict Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
+    protected override Admission Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
         Require(GroupApis.CheckMember(context.Access, request.GroupId, request.Topology?.Subtopologies.SelectMany(TopicsOf)), fault =>
             new() { ErrorCode = fault.Code }
         );
@@ -72,7 +72,7 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
 {
     private const sbyte DescriptionNotStored = 1;
 
-    protected override Verdict Authorize(StreamsGroupDescribeRequest request, RequestContext context) =>
+    protected override Admission Authorize(StreamsGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
             id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
@@ -127,7 +127,7 @@ public sealed class TopologyDescriptionHandler(GroupProtocol protocol)
         "This broker stores no topology descriptions. Print Topology.describe() in the application instead."
     );
 
-    protected override Verdict Authorize(StreamsGroupTopologyDescriptionUpdateRequest request, RequestContext context) =>
+    protected override Admission Authorize(StreamsGroupTopologyDescriptionUpdateRequest request, RequestContext context) =>
         Require(GroupApis.CheckMember(context.Access, request.GroupId, topics: null), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<StreamsGroupTopologyDescriptionUpdateResponse?> HandleAsync(

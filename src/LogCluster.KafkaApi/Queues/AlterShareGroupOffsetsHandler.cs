@@ -19,7 +19,7 @@ public sealed class AlterShareGroupOffsetsHandler(
 {
     private static readonly Fault Negative = new(ErrorCode.InvalidRequest, "A start offset must not be negative.");
 
-    protected override Verdict Authorize(AlterShareGroupOffsetsRequest request, RequestContext context) =>
+    protected override Admission Authorize(AlterShareGroupOffsetsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), Rejected);
 
     protected override IEnumerable<string> ChangesOf(AlterShareGroupOffsetsRequest request, AlterShareGroupOffsetsResponse response) =>
@@ -70,7 +70,7 @@ public sealed class AlterShareGroupOffsetsHandler(
 public sealed class DeleteShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, MetadataCache metadata)
     : ApiHandler<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
 {
-    protected override Verdict Authorize(DeleteShareGroupOffsetsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DeleteShareGroupOffsetsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), Rejected);
 
     protected override IEnumerable<string> ChangesOf(DeleteShareGroupOffsetsRequest request, DeleteShareGroupOffsetsResponse response) =>

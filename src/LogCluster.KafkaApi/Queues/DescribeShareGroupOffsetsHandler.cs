@@ -19,7 +19,7 @@ namespace LogCluster.KafkaApi.Queues;
 public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProtocol protocol, EndOffsets endOffsets, MetadataCache metadata)
     : ApiHandler<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>
 {
-    protected override Verdict Authorize(DescribeShareGroupOffsetsRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(DescribeShareGroupOffsetsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<DescribeShareGroupOffsetsResponse?> HandleAsync(
         DescribeShareGroupOffsetsRequest request,

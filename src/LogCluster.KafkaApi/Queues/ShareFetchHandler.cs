@@ -15,7 +15,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
 {
     private const sbyte BatchOptimized = 0;
 
-    protected override Verdict Authorize(ShareFetchRequest request, RequestContext context) =>
+    protected override Admission Authorize(ShareFetchRequest request, RequestContext context) =>
         Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ShareFetchResponse?> HandleAsync(ShareFetchRequest request, RequestContext context)
@@ -98,7 +98,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
 public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtocol protocol, AdvertisedListeners advertised)
     : ApiHandler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
 {
-    protected override Verdict Authorize(ShareAcknowledgeRequest request, RequestContext context) =>
+    protected override Admission Authorize(ShareAcknowledgeRequest request, RequestContext context) =>
         Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ShareAcknowledgeResponse?> HandleAsync(ShareAcknowledgeRequest request, RequestContext context)

@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Queues;
 public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupProtocol protocol, CoordinatorTopic shareStateTopic)
     : ApiHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {
-    protected override Verdict Authorize(ShareGroupHeartbeatRequest request, RequestContext context) =>
+    protected override Admission Authorize(ShareGroupHeartbeatRequest request, RequestContext context) =>
         Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
             new() { ErrorCode = fault.Code }
         );
@@ -30,7 +30,7 @@ public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupPr
 public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupProtocol protocol)
     : ApiHandler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
 {
-    protected override Verdict Authorize(ShareGroupDescribeRequest request, RequestContext context) =>
+    protected override Admission Authorize(ShareGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
             id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),

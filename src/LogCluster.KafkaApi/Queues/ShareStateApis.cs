@@ -30,7 +30,7 @@ public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states
     public override bool IsPipelined => true;
 
     /// <summary>The task is complete, because <see cref="Denied"/> never waits.</summary>
-    protected override Verdict Authorize(TRequest request, RequestContext context) =>
+    protected override Admission Authorize(TRequest request, RequestContext context) =>
         RequireNode(context, fault => RespondAsync(request, new Denied(fault.Code)).Result);
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) =>

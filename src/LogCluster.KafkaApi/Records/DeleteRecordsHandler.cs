@@ -11,7 +11,7 @@ namespace LogCluster.KafkaApi.Records;
 /// </summary>
 public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {
-    protected override Verdict Authorize(DeleteRecordsRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(DeleteRecordsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override IEnumerable<string> ChangesOf(DeleteRecordsRequest request, DeleteRecordsResponse response) =>
         from topic in response.Topics

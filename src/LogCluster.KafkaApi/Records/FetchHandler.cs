@@ -34,7 +34,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
 
     public override bool IsPipelined => true;
 
-    protected override Verdict Authorize(FetchRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(FetchRequest request, RequestContext context) => CheckedByHandler;
 
     protected override ValueTask<FetchResponse?> HandleAsync(FetchRequest request, RequestContext context)
     {

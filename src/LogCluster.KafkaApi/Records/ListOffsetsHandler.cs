@@ -27,7 +27,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
     private const short LeaderEpochVersion = 4;
 
     /// <summary>Only nodes see beyond the high watermark. Others are not refused, because some clients leave the replica id at 0.</summary>
-    protected override Verdict Authorize(ListOffsetsRequest request, RequestContext context)
+    protected override Admission Authorize(ListOffsetsRequest request, RequestContext context)
     {
         if (request.ReplicaId != ConsumerReplicaId && !context.Access.IsNode)
             request.ReplicaId = ConsumerReplicaId;
@@ -135,7 +135,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
 public sealed class OffsetForLeaderEpochHandler(PartitionFinder finder)
     : ApiHandler<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>
 {
-    protected override Verdict Authorize(OffsetForLeaderEpochRequest request, RequestContext context) =>
+    protected override Admission Authorize(OffsetForLeaderEpochRequest request, RequestContext context) =>
         context.Access.IsNode
             ? Allowed
             : Split(

@@ -22,7 +22,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
 
     public override bool IsPipelined => true;
 
-    protected override Verdict Authorize(ProduceRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(ProduceRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<ProduceResponse?> HandleAsync(ProduceRequest request, RequestContext context)
     {

@@ -35,13 +35,13 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     public virtual bool IsPipelined => false;
 
     /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
-    protected static Verdict Allowed => default;
+    protected static Admission Allowed => default;
 
     /// <summary>Checks nothing here: <see cref="HandleAsync"/>, or the service that it calls, authorizes each resource.</summary>
-    protected static Verdict CheckedByHandler => default;
+    protected static Admission CheckedByHandler => default;
 
     /// <summary>Checks the ACLs, and may remove denied resources from the request. Skipped for unlimited access.</summary>
-    protected abstract Verdict Authorize(TRequest request, RequestContext context);
+    protected abstract Admission Authorize(TRequest request, RequestContext context);
 
     /// <summary>
     /// Lists what the request has changed for the audit log, each as a phrase such as "deleted topic/orders". It never names a secret.
@@ -49,20 +49,21 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
 
     /// <summary>All or nothing: with a denial, the request gets the response of <paramref name="reject"/>.</summary>
-    protected static Verdict Require(Fault? denial, Func<Fault, TResponse> reject) => denial is null ? Allowed : new(reject(denial), null);
+    protected static Admission Require(Fault? denial, Func<Fault, TResponse> reject) =>
+        denial is null ? Allowed : new(reject(denial), null);
 
     /// <summary>Refuses the request unless the caller has CLUSTER_ACTION.</summary>
-    protected static Verdict RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
+    protected static Admission RequireNode(RequestContext context, Func<Fault, TResponse> reject) =>
         Require(context.Access.Check(AclOperation.ClusterAction, Resource.Cluster), reject);
 
     /// <summary>Removes from the response what the caller may not see.</summary>
-    protected static Verdict Filter(Action<TResponse> filter) => new(null, filter);
+    protected static Admission Filter(Action<TResponse> filter) => new(null, filter);
 
     /// <summary>
     /// Removes the denied <paramref name="resources"/> from the request, so the handler never sees them. <paramref name="reject"/> later
     /// adds the result of each to the handler's response.
     /// </summary>
-    protected static Verdict Split<T>(List<T> resources, Func<T, Fault?> check, Action<TResponse, T, Fault> reject)
+    protected static Admission Split<T>(List<T> resources, Func<T, Fault?> check, Action<TResponse, T, Fault> reject)
     {
         var results = resources.ConvertAll(resource => (Resource: resource, Denial: check(resource)));
         var denied = results.FindAll(result => result.Denial is not null);
@@ -90,18 +91,18 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     {
         try
         {
-            var verdict = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
+            var admission = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
             // Clients treat a denial as final, but retry after a closed connection.
-            if (!verdict.IsAllowed && !context.Table.Authorizer.IsReady)
+            if (!admission.IsAllowed && !context.Table.Authorizer.IsReady)
                 throw new InvalidFrameException(
                     $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
                 );
-            var response = verdict.Refusal ?? await HandleAsync(request, context);
+            var response = admission.Refusal ?? await HandleAsync(request, context);
             if (response is null)
-                return verdict.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
-            if (verdict.Refusal is null)
+                return admission.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
+            if (admission.Refusal is null)
                 context.Audit(ChangesOf(request, response));
-            verdict.Amend?.Invoke(response);
+            admission.Amend?.Invoke(response);
             return context.Write(response, context.Version);
         }
         finally
@@ -113,12 +114,12 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// <summary>The result of checking the access of a request.</summary>
     /// <param name="Refusal">The whole response; the handler does not run.</param>
     /// <param name="Amend">Changes the response of the handler.</param>
-    protected readonly record struct Verdict(TResponse? Refusal, Action<TResponse>? Amend)
+    protected readonly record struct Admission(TResponse? Refusal, Action<TResponse>? Amend)
     {
         public bool IsAllowed => Refusal is null && Amend is null;
 
         /// <summary>Applies a further rule, unless this one has refused the request.</summary>
-        public Verdict Then(Func<Verdict> rule)
+        public Admission Then(Func<Admission> rule)
         {
             if (Refusal is not null)
                 return this;

@@ -85,7 +85,7 @@ public sealed class AclApis(ControllerClient controller, MetadataCache metadata,
 public sealed class DescribeAclsHandler(MetadataCache metadata, Authorizer authorizer)
     : ApiHandler<DescribeAclsRequest, DescribeAclsResponse>
 {
-    protected override Verdict Authorize(DescribeAclsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeAclsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), Reject);
 
     protected override ValueTask<DescribeAclsResponse?> HandleAsync(DescribeAclsRequest request, RequestContext context)

@@ -60,7 +60,7 @@ public sealed class DescribeClientQuotasHandler(MetadataCache metadata)
     private const sbyte DefaultName = 1;
     private const sbyte AnyName = 2;
 
-    protected override Verdict Authorize(DescribeClientQuotasRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeClientQuotasRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.DescribeConfigs, Resource.Cluster), fault => Reject(fault with { Message = null }));
 
     protected override ValueTask<DescribeClientQuotasResponse?> HandleAsync(DescribeClientQuotasRequest request, RequestContext context)

@@ -22,7 +22,7 @@ public static class SaslApis
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
-        protected override Verdict Authorize(TRequest request, RequestContext context) => Allowed;
+        protected override Admission Authorize(TRequest request, RequestContext context) => Allowed;
 
         protected override ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context) => new(reject());
     }

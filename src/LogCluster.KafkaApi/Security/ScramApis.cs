@@ -77,7 +77,7 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
 public sealed class DescribeUserScramCredentialsHandler(MetadataCache metadata)
     : ApiHandler<DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse>
 {
-    protected override Verdict Authorize(DescribeUserScramCredentialsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeUserScramCredentialsRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Describe, Resource.Cluster), fault => new()
             {
                 ErrorCode = fault.Code,

@@ -51,7 +51,7 @@ public sealed class TokenApis(ControllerClient controller, MetadataCache metadat
 public sealed class CreateDelegationTokenHandler(ControllerClient controller, MetadataCache metadata)
     : ApiHandler<CreateDelegationTokenRequest, CreateDelegationTokenResponse>
 {
-    protected override Verdict Authorize(CreateDelegationTokenRequest request, RequestContext context)
+    protected override Admission Authorize(CreateDelegationTokenRequest request, RequestContext context)
     {
         var owner = DelegationTokens.OwnerOf(request, context.Caller.Principal);
         return owner == context.Caller.Principal || !TokenApis.IsOpenTo(context.Caller)
@@ -132,7 +132,7 @@ public sealed class TokenExpiryHandler<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    protected override Verdict Authorize(TRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(TRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
     {
@@ -166,7 +166,7 @@ public sealed class TokenExpiryHandler<TRequest, TResponse>(
 public sealed class DescribeDelegationTokenHandler(MetadataCache metadata, NodeConfig config)
     : ApiHandler<DescribeDelegationTokenRequest, DescribeDelegationTokenResponse>
 {
-    protected override Verdict Authorize(DescribeDelegationTokenRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(DescribeDelegationTokenRequest request, RequestContext context) => CheckedByHandler;
 
     protected override ValueTask<DescribeDelegationTokenResponse?> HandleAsync(
         DescribeDelegationTokenRequest request,

@@ -9,7 +9,7 @@ namespace LogCluster.KafkaApi.Topics;
 /// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
 public sealed class CreatePartitionsHandler(ControllerClient controller) : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
 {
-    protected override Verdict Authorize(CreatePartitionsRequest request, RequestContext context) =>
+    protected override Admission Authorize(CreatePartitionsRequest request, RequestContext context) =>
         Split(
             request.Topics,
             topic => context.Access.Check(AclOperation.Alter, Resource.Topic(topic.Name)),

@@ -11,7 +11,7 @@ namespace LogCluster.KafkaApi.Topics;
 public sealed class CreateTopicsHandler(TopicCreator topicCreator, MetadataCache metadata)
     : ApiHandler<CreateTopicsRequest, CreateTopicsResponse>
 {
-    protected override Verdict Authorize(CreateTopicsRequest request, RequestContext context) =>
+    protected override Admission Authorize(CreateTopicsRequest request, RequestContext context) =>
         Split(
                 request.Topics,
                 topic =>
@@ -87,7 +87,7 @@ public sealed class DeleteTopicsHandler(ControllerClient controller, MetadataCac
 {
     private readonly bool _isEnabled = config.DeleteTopicEnable;
 
-    protected override Verdict Authorize(DeleteTopicsRequest request, RequestContext context)
+    protected override Admission Authorize(DeleteTopicsRequest request, RequestContext context)
     {
         if (context.Access.Allows(AclOperation.Delete, Resource.Cluster))
             return Allowed;

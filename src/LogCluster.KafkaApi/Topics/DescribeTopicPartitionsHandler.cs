@@ -18,7 +18,7 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
 {
     private readonly int _partitionsMax = config.MaxRequestPartitionSizeLimit;
 
-    protected override Verdict Authorize(DescribeTopicPartitionsRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(DescribeTopicPartitionsRequest request, RequestContext context) => CheckedByHandler;
 
     protected override ValueTask<DescribeTopicPartitionsResponse?> HandleAsync(
         DescribeTopicPartitionsRequest request,

@@ -14,7 +14,7 @@ public sealed class ElectLeadersHandler(ControllerClient controller) : ApiHandle
 {
     private const short ErrorVersion = 1;
 
-    protected override Verdict Authorize(ElectLeadersRequest request, RequestContext context) =>
+    protected override Admission Authorize(ElectLeadersRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault => Fail(request, fault, context.Version));
 
     protected override IEnumerable<string> ChangesOf(ElectLeadersRequest request, ElectLeadersResponse response) =>

@@ -26,7 +26,7 @@ public sealed class MetadataHandler(
 
     private readonly bool _autoCreate = config.AutoCreateTopicsEnable;
 
-    protected override Verdict Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
+    protected override Admission Authorize(MetadataRequest request, RequestContext context) => CheckedByHandler;
 
     protected override async ValueTask<MetadataResponse?> HandleAsync(MetadataRequest request, RequestContext context)
     {

@@ -17,7 +17,7 @@ namespace LogCluster.KafkaApi.Transactions;
 public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTable exchanges, MetadataCache metadata)
     : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
-    protected override Verdict Authorize(DescribeProducersRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeProducersRequest request, RequestContext context) =>
         Split(
             request.Topics,
             topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),

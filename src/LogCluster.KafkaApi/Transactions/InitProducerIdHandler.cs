@@ -18,7 +18,7 @@ public sealed class InitProducerIdHandler(TransactionCoordinator transactions, P
     private const short NoProducerEpoch = -1;
     private const short FencedVersion = 4;
 
-    protected override Verdict Authorize(InitProducerIdRequest request, RequestContext context)
+    protected override Admission Authorize(InitProducerIdRequest request, RequestContext context)
     {
         if (request.TransactionalId is not null)
             return Require(context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId)), fault =>

@@ -37,7 +37,7 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
     /// <summary>Other brokers ask for many producers over one connection. Their commands are posted before the first wait.</summary>
     public override bool IsPipelined => true;
 
-    protected override Verdict Authorize(AddPartitionsToTxnRequest request, RequestContext context)
+    protected override Admission Authorize(AddPartitionsToTxnRequest request, RequestContext context)
     {
         if (context.Version >= BrokerVersion)
             return RequireNode(context, fault => new() { ErrorCode = fault.Code });
@@ -183,7 +183,7 @@ public sealed class AddOffsetsToTxnHandler(TransactionCoordinator transactions, 
 {
     private const short FencedVersion = 2;
 
-    protected override Verdict Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
+    protected override Admission Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
         Require(
             context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
                 ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
@@ -212,7 +212,7 @@ public sealed class EndTxnHandler(TransactionCoordinator transactions) : ApiHand
 
     private const short OwnEpochVersion = 5;
 
-    protected override Verdict Authorize(EndTxnRequest request, RequestContext context) =>
+    protected override Admission Authorize(EndTxnRequest request, RequestContext context) =>
         Require(context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId)), fault =>
             new() { ErrorCode = fault.Code }
         );
@@ -240,7 +240,7 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
     public override bool IsPipelined => true;
 
     /// <summary>Administrators abort hanging transactions with it (KIP-1037).</summary>
-    protected override Verdict Authorize(WriteTxnMarkersRequest request, RequestContext context) =>
+    protected override Admission Authorize(WriteTxnMarkersRequest request, RequestContext context) =>
         context.Access.Allows(AclOperation.Alter, Resource.Cluster)
             ? Allowed
             : RequireNode(context, fault => new() { Markers = request.Markers.ConvertAll(marker => Reject(marker, fault)) });
@@ -309,7 +309,7 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
 public sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {
-    protected override Verdict Authorize(DescribeTransactionsRequest request, RequestContext context) =>
+    protected override Admission Authorize(DescribeTransactionsRequest request, RequestContext context) =>
         Split(
                 request.TransactionalIds,
                 id => context.Access.Check(AclOperation.Describe, Resource.TransactionalId(id)),
@@ -333,7 +333,7 @@ public sealed class DescribeTransactionsHandler(TransactionCoordinator transacti
 public sealed class ListTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<ListTransactionsRequest, ListTransactionsResponse>
 {
-    protected override Verdict Authorize(ListTransactionsRequest request, RequestContext context) =>
+    protected override Admission Authorize(ListTransactionsRequest request, RequestContext context) =>
         Filter(response =>
             response.TransactionStates.RemoveAll(state =>
                 !context.Access.Allows(AclOperation.Describe, Resource.TransactionalId(state.TransactionalId))

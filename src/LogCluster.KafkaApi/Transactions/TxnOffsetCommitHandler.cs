@@ -26,7 +26,7 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
 
     private const short TopicIdVersion = 6;
 
-    protected override Verdict Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
+    protected override Admission Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
         Require(
                 context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
                     ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),

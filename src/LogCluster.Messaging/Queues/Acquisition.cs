@@ -19,7 +19,7 @@ public sealed class Acquisition(string memberId, long endMs)
 
     public bool IsLastAttempt { get; set; }
 
-    /// <summary>Its records as the response lists them.</summary>
+    /// <summary>The acquired offsets, as a response lists them.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Ranges { get; } = [];
 
     public void Add(OpenRecord record)

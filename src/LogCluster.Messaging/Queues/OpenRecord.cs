@@ -15,12 +15,12 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
     /// <summary>Orders the records of one key; null without such an order. Two keys with one hash only wait for each other.</summary>
     public uint? KeyHash { get; init; }
 
-    /// <summary>When its time to live ends, on the wall clock.</summary>
+    /// <summary>When the record's time to live ends, on the wall clock.</summary>
     public long ExpiresAtMs { get; init; } = long.MaxValue;
 
     public short DeliveryCount { get; set; }
 
-    /// <summary>Its last delivery was counted but never left the broker, so the next one has the same number.</summary>
+    /// <summary>True if the record's last delivery was counted but never left the broker, so the next one has the same number.</summary>
     public bool IsUnsent { get; set; }
 
     /// <summary>The lock on it, while it is acquired.</summary>

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Node.Partitions;
@@ -10,6 +11,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
+
+    /// <summary>The same share partitions by their keys, so that a fetch finds an open one without the lock.</summary>
+    private readonly ConcurrentDictionary<ShareKey, SharePartition> _byKey = new();
     private bool _isStopped;
 
     internal List<SharePartition> All
@@ -30,6 +34,8 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
     internal SharePartition? Open(ShareKey key)
     {
+        if (_byKey.TryGetValue(key, out var open) && !open.IsClosed)
+            return open;
         lock (_lock)
         {
             var queues = _byGroup.GetValueOrDefault(key.GroupId);
@@ -42,6 +48,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, services), partition, services);
             _byGroup[key.GroupId] = queues ??= [];
             queues[key.Partition] = queue;
+            _byKey[key] = queue;
             Run(queue, queue.RunAsync);
             Run(queue, new DeadLetterWriter(queue, services).RunAsync);
             return queue;
@@ -77,6 +84,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             if (!_byGroup.TryGetValue(groupId, out var queues) || queues.GetValueOrDefault(id) != queue)
                 return;
             queues.Remove(id);
+            _byKey.TryRemove(queue.Key, out _);
             if (queues.Count == 0)
                 _byGroup.Remove(groupId);
         }

@@ -25,7 +25,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     private readonly ConcurrentDictionary<(string GroupId, string MemberId), ShareSession> _sessions = new();
     private readonly HashSet<Connection> _watched = [];
 
-    /// <summary>Null if the client may be a member of the group. <see cref="Begin"/> checks it too.</summary>
+    /// <summary>Checks that the client may be a member of the group; null if it may. <see cref="Begin"/> checks it too.</summary>
     public Fault? CheckAccess(in Client client, string? groupId) =>
         node.Authorizer.AccessOf(client).Check(AclOperation.Read, Resource.Group(groupId ?? ""));
 
@@ -41,7 +41,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         return (error, session is null ? null : new ShareRound(node, this, metadata, client, session));
     }
 
-    /// <summary>Null if this node does not lead the partition.</summary>
+    /// <summary>Returns the queue of the session's group on a partition; null if this node does not lead it.</summary>
     internal SharePartition? Open(ShareSession session, TopicIdPartition id) => queues.Open(new(session.GroupId, id));
 
     internal QueueSettings SettingsOf(ShareSession session) => QueueSettings.Of(session.GroupId, config.Current, metadata.Current);

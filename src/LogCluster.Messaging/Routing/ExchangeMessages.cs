@@ -21,7 +21,7 @@ internal static class ExchangeMessages
             _ => MessageState.InDoubt,
         };
 
-    /// <summary>Each move to <see cref="MessageState.InDoubt"/> counts one more check-back.</summary>
+    /// <summary>Changes the state of a message. Each move to <see cref="MessageState.InDoubt"/> counts one more check-back.</summary>
     public static void MoveTo(this ExchangeMessage message, MessageState next)
     {
         Invariant.Check((message.State() == MessageState.Deliverable) == (next == MessageState.Prepared));
@@ -94,13 +94,13 @@ internal static class ExchangeMessages
 /// <summary>Whether a message may be delivered, or is a half message that waits for the decision of its producer.</summary>
 internal enum MessageState
 {
-    /// <summary>It needs no decision, or is committed. It leaves when it is due.</summary>
+    /// <summary>The message needs no decision, or is committed. It leaves when it is due.</summary>
     Deliverable,
     Prepared,
 
-    /// <summary>It is prepared, and has had a check-back.</summary>
+    /// <summary>The message is prepared, and has had a check-back.</summary>
     InDoubt,
 
-    /// <summary>It has had all its check-backs, and there is no dead-letter topic. A late commit still delivers it.</summary>
+    /// <summary>The message has had all its check-backs, and there is no dead-letter topic. A late commit still delivers it.</summary>
     Abandoned,
 }

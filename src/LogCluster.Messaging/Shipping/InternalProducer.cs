@@ -101,7 +101,7 @@ public sealed record OutgoingRecord(
     long? TimestampMs = null
 )
 {
-    /// <summary>Enough for the lengths and deltas of a record, or the lengths of three headers.</summary>
+    /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
     private const int OverheadBytes = 30;
 
     public int SizeBytesMax =>

@@ -28,7 +28,10 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
     /// <summary>The pause while only an operator can help.</summary>
     private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(1);
 
-    /// <summary>Each leader has its own. If a power loss has taken plans from the source, old sequences would drop new records.</summary>
+    /// <summary>
+    /// The producer id for new batches. Each leader has its own. If a power loss has taken plans from the source, old sequences would drop
+    /// new records.
+    /// </summary>
     private Sequences? _sequences;
 
     /// <summary>The shipment that the source has stored, with the batches that are not confirmed.</summary>
@@ -174,7 +177,10 @@ public class ShippingRules
 {
     public static readonly ShippingRules Right = new();
 
-    /// <summary>Only the same producer id and sequence let a target recognise records that it has already.</summary>
+    /// <summary>
+    /// Whether a new leader repeats a stored shipment as it is. Only the same producer id and sequence let a target recognise records that
+    /// it has already.
+    /// </summary>
     public virtual bool RepeatsSequences => true;
 
     /// <summary>A record leaves its source only after the target has committed it.</summary>

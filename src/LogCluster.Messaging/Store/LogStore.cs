@@ -79,7 +79,7 @@ internal sealed class LogStore
 
     public long LiveBytes => Runs.SelectMany(run => run.Tables).Sum(table => (long)table.SizeBytes);
 
-    /// <summary>About the memory of the changes since the last commit.</summary>
+    /// <summary>An estimate of the memory of the changes since the last commit.</summary>
     public long UncommittedBytes
     {
         get

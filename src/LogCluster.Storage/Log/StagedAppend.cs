@@ -32,14 +32,14 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
             RecordBatchHeaderWriter.WriteLeaderEpoch(rest, epoch);
             TryReadWhole(rest, out var batch);
 
-            var verdict = producers.Stage(batch, origin);
-            if (verdict.DuplicateOf is { } first)
+            var check = producers.Stage(batch, origin);
+            if (check.DuplicateOf is { } first)
                 return new StagedAppend(
                     new AppendResult(ErrorCode.None, first.BaseOffset, first.LastOffset, first.TimestampMs, IsDuplicate: true),
                     epoch
                 );
-            if (!verdict.IsAccepted)
-                return Refused(verdict.Error);
+            if (!check.IsAccepted)
+                return Refused(check.Error);
             maxTimestampMs = Math.Max(maxTimestampMs, batch.Header.MaxTimestampMs);
             nextOffset = batch.Header.NextOffset;
             rest = rest[batch.SizeBytes..];

@@ -27,22 +27,22 @@ internal sealed class ProducerStateTable
     public ProducerState? Find(long producerId) => _producers?.GetValueOrDefault(producerId);
 
     /// <summary>Checks the next batch of the append, which already has its offsets.</summary>
-    public ProducerVerdict Stage(scoped in RecordBatchView view, AppendOrigin origin)
+    public ProducerCheck Stage(scoped in RecordBatchView view, AppendOrigin origin)
     {
         var batch = view.Header;
         if (!batch.HasProducerId)
-            return ProducerVerdict.Accepted;
+            return ProducerCheck.Accepted;
         ref var staged = ref CollectionsMarshal.GetValueRefOrAddDefault(_staged, batch.ProducerId, out _);
         var known = staged ?? Find(batch.ProducerId);
         if (origin == AppendOrigin.Client && known?.FindDuplicate(batch) is { } duplicate)
-            return ProducerVerdict.Duplicate(duplicate);
+            return ProducerCheck.Duplicate(duplicate);
 
         var state = staged ??= known?.Clone() ?? new ProducerState(batch.ProducerId);
         if (batch.IsControl)
             return StageMarker(state, view, origin);
         var error = ProducerChecks.CheckBatch(state, batch, origin);
         if (error != ErrorCode.None)
-            return ProducerVerdict.Refused(error);
+            return ProducerCheck.Refused(error);
         state.AddBatch(
             batch.ProducerEpoch,
             new ProducerBatch(batch.LastSequence, batch.LastOffset, batch.LastOffsetDelta, batch.MaxTimestampMs)
@@ -53,19 +53,19 @@ internal sealed class ProducerStateTable
             _stagedTransactions.Add((batch.BaseOffset, null));
         }
 
-        return ProducerVerdict.Accepted;
+        return ProducerCheck.Accepted;
     }
 
-    private ProducerVerdict StageMarker(ProducerState state, scoped in RecordBatchView view, AppendOrigin origin)
+    private ProducerCheck StageMarker(ProducerState state, scoped in RecordBatchView view, AppendOrigin origin)
     {
         // Compaction leaves an empty control batch when all records of a transaction are gone.
         using var records = new RecordReader(view);
         if (!records.MoveNext() || !EndTransactionMarker.TryRead(records.Current, out var marker))
-            return ProducerVerdict.Accepted;
+            return ProducerCheck.Accepted;
         var batch = view.Header;
         var error = ProducerChecks.CheckMarker(state, batch, marker, origin);
         if (error != ErrorCode.None)
-            return ProducerVerdict.Refused(error);
+            return ProducerCheck.Refused(error);
         if (state.TransactionFirstOffset is { } first)
         {
             var completed = new CompletedTransaction(batch.ProducerId, first, batch.LastOffset, !marker.IsCommit);
@@ -73,7 +73,7 @@ internal sealed class ProducerStateTable
         }
 
         state.EndTransaction(batch.ProducerEpoch, marker.CoordinatorEpoch, batch.MaxTimestampMs);
-        return ProducerVerdict.Accepted;
+        return ProducerCheck.Accepted;
     }
 
     /// <summary>
@@ -153,15 +153,15 @@ internal sealed class ProducerStateTable
 
 /// <summary>What to do with a batch: append it, refuse it, or answer with the offsets of the original.</summary>
 [StructLayout(LayoutKind.Auto)]
-internal readonly record struct ProducerVerdict(ErrorCode Error, ProducerBatch? DuplicateOf)
+internal readonly record struct ProducerCheck(ErrorCode Error, ProducerBatch? DuplicateOf)
 {
-    public static ProducerVerdict Accepted => default;
+    public static ProducerCheck Accepted => default;
 
     public bool IsAccepted => Error == ErrorCode.None && DuplicateOf is null;
 
-    public static ProducerVerdict Duplicate(in ProducerBatch batch) => new(ErrorCode.None, batch);
+    public static ProducerCheck Duplicate(in ProducerBatch batch) => new(ErrorCode.None, batch);
 
-    public static ProducerVerdict Refused(ErrorCode error) => new(error, null);
+    public static ProducerCheck Refused(ErrorCode error) => new(error, null);
 }
 
 /// <summary>Checks the next batch or marker of a producer by the rules of KIP-98 and KIP-360. Pure.</summary>
