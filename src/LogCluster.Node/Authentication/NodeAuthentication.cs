@@ -77,7 +77,7 @@ public sealed class NodeAuthentication
         {
             var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
             // Probes have no certificate, so the value for all listeners only makes this one ask.
-            var implied = context.HasTrustStore && settings.Text(ClientAuthKey) is not "none" ? "requested" : null;
+            var implied = context.HasTrustStore && settings.SslClientAuth is not "none" ? "requested" : null;
             return new TlsServer(context, settings, settings.Prefixed(ClientAuthKey) ?? implied);
         });
 
@@ -188,7 +188,7 @@ public sealed class NodeAuthentication
         if (protocol == SecurityProtocol.Plaintext)
             return null;
         // With SASL only the listener's own value counts (KIP-684).
-        var clientAuth = protocol.HasSasl ? settings.Prefixed(ClientAuthKey) : settings.Text(ClientAuthKey);
+        var clientAuth = protocol.HasSasl ? settings.Prefixed(ClientAuthKey) : settings.SslClientAuth;
         var accounts = new NodeAccounts(
             () => Credentials(),
             settings.DelegationTokenSecretKey,

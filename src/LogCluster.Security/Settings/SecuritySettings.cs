@@ -56,6 +56,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public int SaslServerMaxReceiveSize => Number("sasl.server.max.receive.size");
     public string? SecurityProtocol => Text("security.protocol");
     public string[] SslCipherSuites => List("ssl.cipher.suites");
+    public string? SslClientAuth => Text("ssl.client.auth");
     public string[] SslEnabledProtocols => List("ssl.enabled.protocols");
     public string? SslEndpointIdentificationAlgorithm => Raw("ssl.endpoint.identification.algorithm");
     public string? SslKeyPassword => Text("ssl.key.password");
