@@ -10,12 +10,12 @@ public sealed record VerdictText(string Sentence, string? Next)
 {
     public static VerdictText Of(DiagnosedGroup diagnosed)
     {
-        var (verdict, group) = (diagnosed.Verdict, diagnosed.Verdict.Sample);
-        var (name, unread) = (
-            SafeText.Quote(group.Group),
-            Records(PartitionLag.TotalOf(group.Partitions.Select(partition => partition.Lag)))
-        );
-        var (members, since) = ($"groups describe {name} --members", Units.Duration((group.AtMs - verdict.SinceMs) / 1000.0));
+        var verdict = diagnosed.Verdict;
+        var group = verdict.Sample;
+        var name = SafeText.Quote(group.Group);
+        var unread = Records(PartitionLag.TotalOf(diagnosed.Lags));
+        var members = $"groups describe {name} --members";
+        var since = Units.Duration((group.AtMs - verdict.SinceMs) / 1000.0);
         var (rest, next) = verdict.Condition switch
         {
             Condition.Stopped => ($"has no members, and {unread} unread", null),

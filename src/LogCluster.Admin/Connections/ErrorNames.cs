@@ -38,6 +38,20 @@ public static class ErrorNames
             throw new AdminException($"{subject}: {code.Describe(message)}.") { Error = code };
     }
 
+    /// <summary>The result of a call, or null if the ACLs deny it. Someone on call may describe everything, but read no records.</summary>
+    internal static async Task<T?> IfAllowedAsync<T>(this Task<T> call)
+        where T : class
+    {
+        try
+        {
+            return await call;
+        }
+        catch (AdminException e) when (e.Error.IsDenial())
+        {
+            return null;
+        }
+    }
+
     private static string Meaning(ErrorCode code) =>
         code switch
         {

@@ -28,17 +28,8 @@ internal sealed partial class RedriveLedger(Dictionary<TopicPartition, List<Redr
     }
 
     /// <summary>A user may look at dead letters without a permission for the group.</summary>
-    public static async Task<RedriveLedger> ReadIfAllowedAsync(AdminClient admin, string topic)
-    {
-        try
-        {
-            return await ReadAsync(admin, topic);
-        }
-        catch (AdminException e) when (e.Error.IsDenial())
-        {
-            return new([]);
-        }
-    }
+    public static async Task<RedriveLedger> ReadIfAllowedAsync(AdminClient admin, string topic) =>
+        await ReadAsync(admin, topic).IfAllowedAsync() ?? new([]);
 
     public bool Covers(DeadLetter letter) =>
         runs.GetValueOrDefault(letter.Record.Partition, [])

@@ -220,6 +220,27 @@ public sealed record GroupDescription(string Group, string State, string Protoco
 
     public bool IsQueue => Type == "share";
 
+    /// <summary>Whether its offsets are the notes of a redrive, which has no consumers.</summary>
+    public bool IsRedriveLedger => Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);
+
+    /// <summary>The members as a verdict sees them, without any partitions yet.</summary>
+    internal GroupSample ToSample(long atMs) =>
+        new(
+            Group,
+            atMs,
+            [
+                .. Members.Select(member => new MemberSample(
+                    member.MemberId,
+                    MemberSample.ClientOf(member.ClientId, member.Host),
+                    member.Partitions ?? []
+                )),
+            ],
+            []
+        )
+        {
+            IsRebalancing = IsRebalancing,
+        };
+
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
     /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>

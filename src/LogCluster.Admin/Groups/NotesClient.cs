@@ -6,27 +6,27 @@ namespace LogCluster.Admin.Groups;
 /// <summary>Asks coordinators what they remember about groups. Those of Apache Kafka remember nothing, so their notes are null.</summary>
 public sealed class NotesClient(Cluster cluster)
 {
-    public async Task<GroupNotes?> FetchAsync(string group)
+    public async Task<GroupNotes?> FetchAsync(string group, bool withVerdict = false)
     {
         var (error, notes) = await cluster.Coordinators.CallAsync(group, async coordinator =>
-            (await AskAsync(coordinator, [group]))[group]
+            (await AskAsync(coordinator, [group], withVerdict))[group]
         );
         if (error != ErrorCode.GroupIdNotFound)
             error.ThrowIfError($"Group {group}");
         return notes;
     }
 
-    /// <summary>In the order of the groups, with one request to each coordinator.</summary>
-    public async Task<List<GroupNotes?>> OfAsync(IReadOnlyList<GroupDescription> groups)
+    /// <summary>The notes with their verdicts, in the order of the groups. It sends one request to each coordinator.</summary>
+    public async Task<List<GroupNotes?>> WithVerdictsAsync(IReadOnlyList<GroupDescription> groups)
     {
-        var (found, notes) = (
-            await cluster.Coordinators.TryForEachAsync(groups.Select(group => group.Group), AskAsync),
-            new List<GroupNotes?>()
+        var found = await cluster.Coordinators.TryForEachAsync(groups.Select(group => group.Group), (coordinator, names) =>
+            AskAsync(coordinator, names, withVerdicts: true)
         );
+        var notes = new List<GroupNotes?>();
         foreach (var group in groups)
         {
             var isKnown = found.TryGetValue(group.Group, out var answer) && answer.Error == ErrorCode.None;
-            notes.Add(isKnown || group.CopiedOffsets is not null ? answer.Notes : await FetchAsync(group.Group));
+            notes.Add(isKnown || group.CopiedOffsets is not null ? answer.Notes : await FetchAsync(group.Group, withVerdict: true));
         }
 
         return notes;
@@ -34,7 +34,8 @@ public sealed class NotesClient(Cluster cluster)
 
     private static async Task<Dictionary<string, (ErrorCode Error, GroupNotes? Notes)>> AskAsync(
         BrokerConnection coordinator,
-        List<string> groups
+        List<string> groups,
+        bool withVerdicts
     )
     {
         using var response = await coordinator.SendAsync(
@@ -43,6 +44,7 @@ public sealed class NotesClient(Cluster cluster)
                 Topics = [],
                 Groups = groups.ConvertAll(group => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = group, Topics = [] }),
                 WantsNotes = true,
+                WantsVerdicts = withVerdicts,
             }
         );
         return response.Body.Groups.ToDictionary(

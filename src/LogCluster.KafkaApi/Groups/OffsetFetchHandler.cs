@@ -36,11 +36,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         foreach (var group in running)
             response.Groups.Add(await group);
         if (request.WantsNotes)
-            await response
-                .Groups.Where(group => group.ErrorCode == ErrorCode.None)
-                .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
-                .Select(group => AddNotesAsync(group, context.Access))
-                .InOrderAsync();
+            await AddNotesAsync(response, request.WantsVerdicts, context.Access);
         foreach (
             var partition in request.WantsCommitTimes
                 ? []
@@ -50,11 +46,20 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         return response;
     }
 
-    private async Task<ErrorCode> AddNotesAsync(OffsetFetchResponse.OffsetFetchResponseGroup group, Access access)
+    private async Task AddNotesAsync(OffsetFetchResponse response, bool withVerdicts, Access access)
     {
-        var notes = await monitor.NotesOfAsync(group.GroupId, topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)));
-        group.Notes = VersionPrefix.Encode(notes);
-        return group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;
+        var groups = response
+            .Groups.Where(group => group.ErrorCode == ErrorCode.None)
+            .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
+            .ToList();
+        var all = await monitor.NotesOfAsync(groups.ConvertAll(group => group.GroupId), withVerdicts, topic =>
+            access.Allows(AclOperation.Describe, Resource.Topic(topic))
+        );
+        foreach (var (group, notes) in groups.Zip(all))
+        {
+            group.Notes = VersionPrefix.Encode(notes);
+            group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;
+        }
     }
 
     private async Task<OffsetFetchResponse> FetchOneAsync(OffsetFetchRequest request, RequestContext context)

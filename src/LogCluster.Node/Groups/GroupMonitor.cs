@@ -19,6 +19,9 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private readonly LagHistory _lags = new();
     private readonly OffsetMonitor _stop = new(time);
 
+    /// <summary>Null until the broker runs.</summary>
+    private volatile GroupSampler? _sampler;
+
     /// <summary>The most urgent verdicts of the latest sampling round.</summary>
     public IReadOnlyList<(string Group, Condition Condition)> Verdicts { get; private set; } = [];
 
@@ -32,34 +35,59 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
 
     public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
 
-    /// <summary>Null if this node cannot serve the group now.</summary>
-    /// <param name="isVisible">Selects the topics that the caller may see.</param>
-    public async Task<GroupNotes?> NotesOfAsync(string groupId, Func<string, bool> isVisible)
+    /// <summary>The notes on distinct groups, in their order. Those of a group are null if this node cannot serve it now.</summary>
+    /// <param name="isVisible">Selects the topics that the caller may see. A verdict rests on these alone.</param>
+    public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withVerdicts, Func<string, bool> isVisible)
+    {
+        var verdicts = withVerdicts && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
+        return await groupIds.Select(groupId => NotesOfAsync(groupId, verdicts.GetValueOrDefault(groupId), isVisible)).InOrderAsync();
+    }
+
+    /// <summary>Judges a fresh sample, so that a caller sees its own reset. Only the regular samples enter the memory.</summary>
+    private async Task<Dictionary<string, GroupVerdict>> JudgeNowAsync(
+        List<string> groupIds,
+        GroupSampler sampler,
+        Func<string, bool> isVisible
+    )
+    {
+        // The memory must not be newer than the sample.
+        var memories = groupIds.ToDictionary(groupId => groupId, MemoryOf, StringComparer.Ordinal);
+        return (await sampler.SampleAsync(groupIds, (_, _) => true))
+            .Select(sample => sample with { Partitions = [.. sample.Partitions.Where(partition => isVisible(partition.Id.Topic))] })
+            .ToDictionary(
+                sample => sample.Group,
+                sample => GroupJudge.Judge(sample, memories[sample.Group].After(sample)),
+                StringComparer.Ordinal
+            );
+    }
+
+    private async Task<GroupNotes?> NotesOfAsync(string groupId, GroupVerdict? verdict, Func<string, bool> isVisible)
     {
         var summary = await groups.SummarizeAsync(groupId);
         if (await groups.ChangesOfAsync(groupId) is not { } changes)
             return null;
-        var notes = MemoryOf(groupId).ToNotes();
-        notes.Tracks.RemoveAll(track => !isVisible(track.Topic));
-        notes.Lags = _lags.Of(groupId, isVisible);
-        (notes.NowMs, notes.IsHeld, notes.IsPaused, notes.ExpectedDelayMs) = (
-            NowMs,
-            summary is { IsHeld: true },
-            summary is { IsPaused: true },
-            summary?.ExpectedDelayMs ?? 0
-        );
-        notes.Changes = changes.ConvertAll(change => new GroupNotes.Change
+        return new()
         {
-            Value = VersionPrefix.Encode(
-                change.Moves.TrueForAll(move => isVisible(move.Topic)) ? change : new() { Timestamp = change.Timestamp }
-            ),
-        });
-        return notes;
+            NowMs = verdict?.Sample.AtMs ?? NowMs,
+            WindowMs = windowMs,
+            IsHeld = summary is { IsHeld: true },
+            IsPaused = summary is { IsPaused: true },
+            ExpectedDelayMs = summary?.ExpectedDelayMs ?? 0,
+            Lags = _lags.Of(groupId, isVisible),
+            Verdict = verdict?.ToNote() ?? new(),
+            Changes = changes.ConvertAll(change => new GroupNotes.Change
+            {
+                Value = VersionPrefix.Encode(
+                    change.Moves.TrueForAll(move => isVisible(move.Topic)) ? change : new() { Timestamp = change.Timestamp }
+                ),
+            }),
+        };
     }
 
     /// <summary>Completes after <see cref="Stop"/>.</summary>
     public async Task RunAsync(GroupSampler sampler)
     {
+        _sampler = sampler;
         while (
             await _stop.WaitForAsync(long.MaxValue, TimeSpan.FromMilliseconds(windowMs / GroupMemory.SamplesPerWindow))
             != WaitOutcome.Closed

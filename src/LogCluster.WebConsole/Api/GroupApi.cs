@@ -27,26 +27,26 @@ internal static class GroupApi
     }
 
     private static Task<View<GroupRow[]>> ListAsync(Session session) =>
-        session.ViewAsync("groups", async admin => (await DiagnoseAsync(admin, [])).Select(group => group.Row).ToArray());
+        session.ViewAsync("groups", async admin => (await DiagnoseAsync(admin, [])).Select(RowOf).ToArray());
 
     private static Task<View<GroupDetails>> DescribeAsync(Session session, string name) => session.ViewAsync($"group {name}", async admin =>
         {
-            if (await DiagnoseAsync(admin, [name]) is not [var (row, lag)])
+            if (await DiagnoseAsync(admin, [name]) is not [var group])
                 throw new AdminException($"Group {name} does not exist.");
-            var notes = (await admin.Notes.OfAsync([lag.Description]))[0];
+            var queue = group.Description.IsQueue ? (await admin.Commits.OfAsync([group.Description]))[0] : [];
             return new GroupDetails(
-                row,
-                notes?.IsHeld,
+                RowOf(group),
+                group.Notes?.IsHeld,
                 [
-                    .. lag.Description.Members.Select(member => new MemberRow(
+                    .. group.Description.Members.Select(member => new MemberRow(
                         member.MemberId,
                         member.ClientId,
                         member.Host,
                         [.. (member.Partitions ?? []).Select(id => $"{id}")]
                     )),
                 ],
-                [.. lag.Partitions.Select(one => RowOf(one, lag.Offsets.GetValueOrDefault(one.Partition).Queue))],
-                [.. (notes?.Lags ?? []).Select(past => new LagPoint(past.AtMs, past.Records, past.AgeMs / 1000.0))]
+                [.. group.Lags.Select(lag => RowOf(lag, queue.GetValueOrDefault(lag.Partition).Queue))],
+                [.. (group.Notes?.Lags ?? []).Select(past => new LagPoint(past.AtMs, past.Records, past.AgeMs / 1000.0))]
             );
         });
 
@@ -63,38 +63,25 @@ internal static class GroupApi
             queue?.Dead
         );
 
-    internal static bool IsOfConsumers(GroupLag group) =>
-        !group.Description.Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);
-
-    private static async Task<List<(GroupRow Row, GroupLag Lag)>> DiagnoseAsync(AdminClient admin, string[] names)
+    private static async Task<List<DiagnosedGroup>> DiagnoseAsync(AdminClient admin, string[] names)
     {
-        var lags = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync(names, CancellationToken.None));
-        var byName = lags.Where(IsOfConsumers).ToDictionary(lag => lag.Description.Group, StringComparer.Ordinal);
-        var diagnosed = await new GroupDiagnosis(admin, CancellationToken.None).RunAsync(
-            [.. byName.Values.Select(lag => lag.Description)],
-            observation: TimeSpan.Zero
-        );
-        return diagnosed.ConvertAll(group =>
-        {
-            var lag = byName[group.Verdict.Sample.Group] with
-            {
-                Partitions = [.. group.Verdict.Sample.Partitions.Select(partition => partition.Lag)],
-            };
-            return (RowOf(group, lag), lag);
-        });
+        var groups = (await admin.Groups.DescribeManyAsync(names, CancellationToken.None)).FindAll(group => !group.IsRedriveLedger);
+        return await new GroupDiagnosis(admin, CancellationToken.None).RunAsync(groups, observation: TimeSpan.Zero);
     }
 
-    private static GroupRow RowOf(DiagnosedGroup diagnosed, GroupLag lag)
+    private static GroupRow RowOf(DiagnosedGroup diagnosed)
     {
-        var (group, text) = (lag.Description, VerdictText.Of(diagnosed));
+        var group = diagnosed.Description;
+        var text = VerdictText.Of(diagnosed);
+        var total = TotalLag.Of(diagnosed.Lags);
         return new(
             group.Group,
             group.Type,
             group.State,
             group.Members.Count,
-            [.. lag.Partitions.Select(one => one.Partition.Topic).Distinct(StringComparer.Ordinal)],
-            PartitionLag.TotalOf(lag.Partitions),
-            lag.Partitions.Where(one => one.Committed is not null).Max(one => one.LagSeconds),
+            [.. diagnosed.Lags.Select(lag => lag.Partition.Topic).Distinct(StringComparer.Ordinal)],
+            total.Records,
+            total.Seconds,
             diagnosed.Verdict.Condition,
             diagnosed.Verdict.IsProblem,
             text.Sentence,

@@ -65,7 +65,7 @@ internal static class TopicListApi
         var extents = (await TopicSurvey.RunAsync(admin, topics)).ToLookup(extent => extent.Place.Id.Topic, StringComparer.Ordinal);
         var groups = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
         var lags = groups
-            .Where(GroupApi.IsOfConsumers)
+            .Where(group => !group.Description.IsRedriveLedger)
             .SelectMany(group => group.Partitions.GroupBy(lag => lag.Partition.Topic, StringComparer.Ordinal))
             .ToLookup(topic => topic.Key, PartitionLag.TotalOf, StringComparer.Ordinal);
         var written = topics.ToDictionary(topic => (topic.Name, topic.Id), topic => Total(topic, extent => extent.EndOffset));

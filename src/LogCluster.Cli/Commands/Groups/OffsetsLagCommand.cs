@@ -73,12 +73,13 @@ internal static class OffsetsLagCommand
         foreach (var measured in lags)
         {
             var (group, partitions) = measured;
-            var (records, byCommit) = (PartitionLag.TotalOf(partitions), partitions.ToLookup(lag => lag.Committed is not null));
+            var (records, seconds) = TotalLag.Of(partitions);
+            var byCommit = partitions.ToLookup(lag => lag.Committed is not null);
             rows.Write([
                 group.Group,
                 partitions.Count,
                 partitions.Any(lag => lag.IsBeyondEnd) ? new Shown(records, $"{records}, and beyond the end", Tone.Bad) : records,
-                LagCell.ShowSeconds(byCommit[true].Max(lag => lag.LagSeconds)),
+                LagCell.ShowSeconds(seconds),
                 LagCell.ShowCommitTime(byCommit[true].Max(lag => measured.Offsets[lag.Partition].CommittedAtMs)),
                 byCommit[false].Count(),
                 byCommit[false].Sum(lag => lag.Records),
