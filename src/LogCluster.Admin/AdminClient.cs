@@ -77,7 +77,7 @@ public sealed class AdminClient : IDisposable
 
     public LagClient Lag { get; }
     public NotesClient Notes { get; }
-    public HoldClient Holds { get; }
+    internal HoldClient Holds { get; }
 
     public void Dispose() => Cluster.Dispose();
 }

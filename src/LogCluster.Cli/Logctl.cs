@@ -82,7 +82,7 @@ internal static class Logctl
         catch (Exception e) when (e is AdminException or IOException or UnauthorizedAccessException or InvalidDataException)
         {
             await Console.Error.WriteLineAsync(Advice.Explain(e));
-            return ExitCode.Failed;
+            return e is AdminException { Fault: AdminFault.InvalidInput } ? ExitCode.WrongCommandLine : ExitCode.Failed;
         }
         catch (OperationCanceledException)
         {

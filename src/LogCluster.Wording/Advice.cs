@@ -1,4 +1,6 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Positions;
+using LogCluster.Admin.Transactions;
 
 namespace LogCluster.Wording;
 
@@ -24,6 +26,13 @@ public static class Advice
                 AdminFault.FanOutBroken => $"{e.Message} End it with --cancel.",
                 AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups hold",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
+                AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
+                AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
+                AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
+                AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
+                _ when e is HeldForFanOutException held =>
+                    $"{e.Message} Go on with it, or add --cancel: logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
+                _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",
                 _ => e.Message,
             };
 

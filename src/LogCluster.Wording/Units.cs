@@ -26,7 +26,10 @@ public static class Units
         return $"{Short(value)} {unit}";
     }
 
-    /// <summary>In powers of 1000, as disks are sold.</summary>
+    /// <summary>A number with its noun, such as <c>1 record</c> or <c>2 records</c>. Null becomes <c>some records</c>.</summary>
+    public static string Count(long? count, string noun) => $"{count as object ?? "some"} {noun}{(count == 1 ? "" : "s")}";
+
+    /// <summary>Prints a size in powers of 1000, as disks are sold.</summary>
     public static string Size(long bytes)
     {
         var unit = 0;

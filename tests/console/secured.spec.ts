@@ -137,7 +137,7 @@ test("a group is held, reset, restored and released", async ({ page }) => {
   await open(page, "/group?name=billing");
   await expect(rows(page, "Members")).toContainText("shop");
   await button(page, "Reset offsets").click();
-  await expect(dialog(page)).toContainText("First hold the group");
+  await expect(dialog(page)).toContainText("or hold the group");
   await page.keyboard.press("Escape");
   await button(page, "Hold").click();
   await submit(page, "Hold");

@@ -29,4 +29,13 @@ public enum AdminFault
 
     /// <summary>A fan-out cannot be completed.</summary>
     FanOutBroken,
+
+    /// <summary>Some dead letters do not name their origin, so a redrive needs a target.</summary>
+    OriginUnknown,
+    UserExists,
+    UserUnknown,
+    AclUnknown,
+
+    /// <summary>The input is wrong in any state of the cluster.</summary>
+    InvalidInput,
 }

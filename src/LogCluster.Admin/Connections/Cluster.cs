@@ -345,6 +345,16 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         return _brokers;
     }
 
+    /// <summary>Describes one topic, or throws with the reason.</summary>
+    /// <param name="expectedId">The id that a preview has shown. A topic that was replaced since then is refused.</param>
+    public async Task<TopicInfo> RequireTopicAsync(string name, string? expectedId = null)
+    {
+        var topic = (await DescribeAsync([name])).Require(name);
+        return expectedId is null || expectedId == $"{topic.Id}"
+            ? topic
+            : throw new AdminException($"{name} is not the topic that you looked at: it has another id.");
+    }
+
     /// <summary>Returns the last known description, and requests a new one only if a topic is missing.</summary>
     public async Task<ClusterMetadata> DescribeCachedAsync(IReadOnlyCollection<string> topics) =>
         _topics is { } known && topics.All(known.Topics.ContainsKey) ? known : await DescribeAsync(topics);

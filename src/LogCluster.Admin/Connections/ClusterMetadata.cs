@@ -80,6 +80,16 @@ public sealed record TopicInfo(string Name, Uuid Id, bool IsInternal, IReadOnlyL
 {
     public PartitionInfo? Find(int partition) => Partitions.FirstOrDefault(candidate => candidate.Partition == partition);
 
+    public TopicPartition RequirePartition(int partition) =>
+        Find(partition) is not null
+            ? new(Name, partition)
+            : throw new AdminException($"Topic {Name} has no partition {partition}; it has {Partitions.Count}.");
+
+    public int CountOffline(IReadOnlySet<int> silent) => Partitions.Count(partition => partition.IsOfflineWithout(silent));
+
+    public int CountUnderReplicated(IReadOnlySet<int> silent) =>
+        Partitions.Count(partition => partition.InSyncWithout(silent) < partition.Replicas.Count);
+
     public List<TopicPartition> Ids => [.. Places.Select(place => place.Id)];
 
     public IEnumerable<PartitionPlace> Places =>

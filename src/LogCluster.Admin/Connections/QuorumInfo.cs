@@ -30,6 +30,12 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
             : null;
     }
 
+    /// <summary>The number of metadata records that a replica lacks of the leader's log; null if its end is unknown.</summary>
+    public long? LagOf(DescribeQuorumResponse.ReplicaState replica) =>
+        Partition.CurrentVoters.Find(voter => voter.ReplicaId == Partition.LeaderId) is { } leader && replica.LogEndOffset >= 0
+            ? Math.Max(0, leader.LogEndOffset - replica.LogEndOffset)
+            : null;
+
     public bool IsVoter(int node) => Partition.CurrentVoters.Exists(voter => voter.ReplicaId == node);
 
     public IReadOnlyList<DescribeQuorumResponse.Listener> ListenersOf(int node) =>

@@ -122,11 +122,14 @@ public sealed record DeadLetterQuery(
 {
     internal async Task<RecordFetcher> OpenAsync(AdminClient admin) =>
         await admin.Records.OpenAsync(
-            Partition is { } only ? [new(Topic, only)] : (await admin.Cluster.DescribeAsync([Topic])).Require(Topic).Ids,
+            Partition is { } only ? [new(Topic, only)] : (await admin.Cluster.RequireTopicAsync(Topic)).Ids,
             From,
             To
         );
 }
 
 /// <summary>The dead letters of one origin, group and reason, with the timestamps of the first and the last.</summary>
-public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Redriven, long FirstMs, long LastMs);
+public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Redriven, long FirstMs, long LastMs)
+{
+    public long Waiting => Count - Redriven;
+}

@@ -1,9 +1,7 @@
 using System.Collections.Concurrent;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Logs;
 using LogCluster.Protocol;
-using LogCluster.Records;
 
 namespace LogCluster.Admin.Exchanges;
 
@@ -51,7 +49,7 @@ public sealed class ExchangeClient(AdminClient admin)
     {
         if (await FindAsync([name]) is [var found])
             return found;
-        (await admin.Cluster.DescribeAsync([name])).Require(name);
+        await admin.Cluster.RequireTopicAsync(name);
         // This throws if the user may not see the settings.
         await admin.Configs.ReadAsync(ResourceName.Topic(name), TypeKey);
         var hint = await FindAsync([DelaysOf(name)]) is [] ? "" : $" Did you mean {DelaysOf(name)}?";
@@ -61,7 +59,7 @@ public sealed class ExchangeClient(AdminClient admin)
     /// <summary>Asks the leader of each partition. Needs the permission READ.</summary>
     /// <param name="pendingMax">For each partition.</param>
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
-    public async Task<SortedDictionary<int, ExchangeReport>> ReportAsync(ExchangeInfo exchange, int pendingMax = 0, string id = "")
+    internal async Task<SortedDictionary<int, ExchangeReport>> ReportAsync(ExchangeInfo exchange, int pendingMax = 0, string id = "")
     {
         var (name, reports) = (exchange.Topic.Name, new ConcurrentDictionary<int, ExchangeReport>());
         await admin.Cluster.Leaders.ForEachAsync(exchange.Topic.Ids, async (leader, partitions) =>
@@ -86,15 +84,95 @@ public sealed class ExchangeClient(AdminClient admin)
         return new(reports);
     }
 
-    /// <summary>Cancels the messages with this id in these partitions, unless they become due first.</summary>
-    public async Task CancelAsync(ExchangeInfo exchange, string id, IEnumerable<int> partitions)
+    /// <summary>Sums up the reports of all partitions, and lists the next pending messages.</summary>
+    /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
+    public async Task<ExchangeStatus> DescribeAsync(ExchangeInfo exchange, int pendingMax = 0, string id = "")
     {
-        using var producer = await RecordProducer.CreateAsync(admin.Cluster, exchange.Topic, new());
-        RecordHeader[] headers = [RecordHeader.OfText(exchange.IdHeader, id), RecordHeader.OfText(QueueHeaders.Action, "cancel")];
-        foreach (var partition in partitions)
-            await producer.AppendAsync(partition, admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(), key: [], value: null, headers);
-        await producer.FlushAsync();
+        var byPartition = await ReportAsync(exchange, pendingMax, id);
+        var reports = byPartition.Values;
+        return new(
+            reports.Sum(report => report.Delayed),
+            // A node counts the messages in doubt among the prepared ones, too.
+            reports.Sum(report => report.Prepared - report.InDoubt),
+            reports.Sum(report => report.InDoubt),
+            reports.Sum(report => report.Undelivered),
+            reports.Max(report => report.LateMs),
+            [.. reports.SelectMany(report => report.Obstacles).Distinct(StringComparer.Ordinal)],
+            [.. PendingMessage.Of(byPartition).Take(pendingMax)]
+        );
     }
+
+    /// <summary>Creates an exchange with as many replicas as its best replicated target, and returns its settings.</summary>
+    public async Task<Dictionary<string, string>> CreateAsync(
+        string name,
+        string type,
+        string[] bindings,
+        int? partitions,
+        IEnumerable<KeyValuePair<string, string>> config
+    )
+    {
+        var replicas = (await RequireTargetsAsync(bindings)).Max(topic =>
+            (short?)topic.Partitions.Min(partition => partition.Replicas.Count)
+        );
+        var settings = new Dictionary<string, string>(StringComparer.Ordinal)
+        {
+            [TypeKey] = type,
+            [BindingsKey] = string.Join(',', bindings),
+        };
+        foreach (var (key, value) in config)
+            settings[key] = value;
+        await admin.Topics.CreateAsync(name, partitions, replicas, settings);
+        return settings;
+    }
+
+    /// <summary>Adds bindings to existing topics, or removes bindings that the exchange has.</summary>
+    public async Task ChangeBindingsAsync(string name, string[] bindings, bool adds)
+    {
+        var exchange = await RequireAsync(name);
+        if (adds)
+            await RequireTargetsAsync(bindings);
+        else if (bindings.Except(exchange.Bindings, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
+            throw new AdminException($"Exchange {name} has no binding {unknown}. It has: {string.Join(' ', exchange.Bindings)}");
+        var operation = adds ? ConfigChange.AppendOperation : ConfigChange.SubtractOperation;
+        await admin.Configs.ApplyAsync(
+            ResourceName.Topic(name),
+            [new(BindingsKey, operation, string.Join(',', bindings))],
+            validateOnly: false
+        );
+    }
+
+    /// <summary>A node accepts a target that does not exist yet, but from a person it is more likely a typo.</summary>
+    private async Task<List<TopicInfo>> RequireTargetsAsync(string[] bindings)
+    {
+        var names = bindings.SelectMany(list => list.Split(','), (_, binding) => binding.Split(':')[0]).ToList();
+        return names.ConvertAll((await admin.Cluster.DescribeAsync(names)).Require);
+    }
+}
+
+/// <summary>The messages of an exchange by state. Each message counts in one state only.</summary>
+/// <param name="Prepared">Half messages that wait for a decision, before their first check-back.</param>
+/// <param name="InDoubt">Half messages that are still undecided after a check-back.</param>
+/// <param name="Undelivered">Messages that are due. Each counts once for each of its targets.</param>
+public sealed record ExchangeStatus(
+    long Delayed,
+    long Prepared,
+    long InDoubt,
+    long Undelivered,
+    long LateMs,
+    List<string> Obstacles,
+    List<PendingMessage> Pending
+);
+
+/// <summary>A message that an exchange has not delivered yet, with the time of its delivery or next check-back.</summary>
+public sealed record PendingMessage(int Partition, long Offset, string State, long DueMs, string? Id, string? Key)
+{
+    internal static List<PendingMessage> Of(SortedDictionary<int, ExchangeReport> reports) =>
+        [
+            .. from report in reports
+            from one in report.Value.Pending
+            orderby one.DueMs
+            select new PendingMessage(report.Key, one.Offset, one.State, one.DueMs, one.Id, one.Key),
+        ];
 }
 
 /// <summary>A topic whose records the cluster delivers to other topics.</summary>

@@ -8,14 +8,22 @@ namespace LogCluster.Admin.Groups;
 /// <summary>
 /// Takes all partitions from the members of a group, and gives them back. Only LogCluster can. Throws <see cref="AdminException"/>.
 /// </summary>
-public sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
+internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
 {
+    /// <summary>Describes a group, and throws unless it has consumers and a coordinator that can hold them.</summary>
+    public async Task<GroupDescription> RequireHoldableAsync(string group)
+    {
+        await RequireLogClusterAsync(group);
+        var description = await groups.DescribeAsync(group);
+        return description is { Type: "classic", ProtocolType: not (ConsumerProtocol.Type or "") and var type }
+            ? throw new AdminException($"Group {group} is for {type} and has no consumers, so it cannot be held.")
+            : description;
+    }
+
     /// <summary>Completes when no member has partitions. The hold stays even if that takes longer than the timeout.</summary>
     public async Task HoldAsync(string group)
     {
-        await RequireLogClusterAsync(group);
-        if (await groups.DescribeAsync(group) is { Type: "classic", ProtocolType: not (ConsumerProtocol.Type or "") and var type })
-            throw new AdminException($"Group {group} is for {type} and has no consumers, so it cannot be held.");
+        await RequireHoldableAsync(group);
         await configs.ApplyAsync(
             ResourceName.Group(group),
             [new(GroupSample.HeldKey, ConfigChange.SetOperation, "true")],
@@ -24,7 +32,7 @@ public sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient 
         await WaitForPauseAsync(group);
     }
 
-    /// <summary>False if the group was not held.</summary>
+    /// <summary>Ends the hold of a group, and returns false if it had none.</summary>
     public async Task<bool> ReleaseAsync(string group)
     {
         await RequireLogClusterAsync(group);

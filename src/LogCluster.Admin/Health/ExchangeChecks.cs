@@ -17,10 +17,10 @@ internal static class ExchangeChecks
             var exchange in exchanges.Where(exchange => !exchange.Topic.Partitions.Any(partition => partition.IsOfflineWithout(silent)))
         )
         {
-            var reports = (await client.ReportAsync(exchange)).Values;
-            var reasons = reports.SelectMany(report => report.Obstacles).Distinct(StringComparer.Ordinal).ToList();
-            if (reasons.Count == 0 && reports.Max(report => report.LateMs) is > LateMs and var lateMs)
-                reasons.Add($"it is {lateMs / 1000} s behind, because of a backlog or an open transaction");
+            var status = await client.DescribeAsync(exchange);
+            var reasons = status is { Obstacles: [], LateMs: > LateMs }
+                ? [$"it is {status.LateMs / 1000} s behind, because of a backlog or an open transaction"]
+                : status.Obstacles;
             problems.AddRange(reasons.Select(reason => new Finding.MessagesWait($"exchange {exchange.Topic.Name}", reason)));
         }
 

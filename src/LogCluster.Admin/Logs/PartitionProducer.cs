@@ -87,8 +87,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         try
         {
             if (_leader == NodeId.None)
-                _leader = (await cluster.DescribeAsync([partition.Topic])).Require(partition.Topic).Find(partition.Partition)?.Leader
-                    ?? NodeId.None;
+                _leader = (await cluster.RequireTopicAsync(partition.Topic)).Find(partition.Partition)?.Leader ?? NodeId.None;
             if (_leader == NodeId.None)
                 return ErrorCode.LeaderNotAvailable;
             var leader = await cluster.ConnectAsync(_leader);

@@ -15,7 +15,6 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     /// <summary>The copies are not compressed.</summary>
     private const int MessageBytesMax = 64 << 20;
 
-    private const int TopicNameLengthMax = 249;
     private const string CopierSuffix = ".copier";
 
     private readonly ExchangeClient _exchanges = new(admin);
@@ -25,14 +24,14 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
 
     private string ExchangeName => Target + CopierSuffix;
 
-    /// <summary>The topic for whose fan-out the group is held; null for none.</summary>
-    public static async Task<string?> FindTopicAsync(AdminClient admin, string group)
+    /// <summary>Throws <see cref="HeldForFanOutException"/> while a fan-out of this group is under way.</summary>
+    internal static async Task RequireNoneAsync(AdminClient admin, string group)
     {
         var suffix = SuffixOf(group) + CopierSuffix;
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics;
-        return (await admin.Commits.FetchAsync(group))
-            .Keys.Select(id => id.Topic)
-            .FirstOrDefault(read => topics.ContainsKey(read + suffix));
+        var read = (await admin.Commits.FetchAsync(group)).Keys.Select(id => id.Topic);
+        if (read.FirstOrDefault(name => topics.ContainsKey(name + suffix)) is { } fannedOut)
+            throw new HeldForFanOutException(group, fannedOut);
     }
 
     /// <summary>The exchange of a fan-out that has begun; null without one.</summary>
@@ -50,15 +49,13 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     public async Task<ExchangeSource> PlanAsync(bool isStable = false)
     {
         await admin.Holds.RequireLogClusterAsync(group);
-        if (ExchangeName.Length > TopicNameLengthMax)
+        if (ExchangeName.Length > TopicClient.NameLengthMax)
             throw new AdminException("The names of the group and the topic are too long for the name of one topic.");
-        if (await FindTopicAsync(admin, group) is { } other)
-            throw new AdminException($"Group {group} is held for a fan-out of {other}, which has to end first.");
-        var (description, metadata) = (await admin.Groups.DescribeAsync(group), await admin.Cluster.DescribeAsync([topic, Target]));
-        var (logs, committed) = (
-            await admin.Records.OpenAsync(metadata.Require(topic).Ids),
-            await admin.Commits.FetchAsync(group, isStable)
-        );
+        await RequireNoneAsync(admin, group);
+        var description = await admin.Groups.DescribeAsync(group);
+        var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
+        var logs = await admin.Records.OpenAsync(metadata.Require(topic).Ids);
+        var committed = await admin.Commits.FetchAsync(group, isStable);
         if (description.IsQueue)
             throw new AdminException($"{group} is a share group, which needs no fan-out: start more workers.");
         if (!committed.Keys.Any(id => id.Topic == topic))
@@ -176,7 +173,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     public async Task EndAsync(ExchangeInfo exchange)
     {
         await admin.Holds.ReleaseAsync(group);
-        (await admin.Topics.DeleteAsync([exchange.Topic]))[0].ErrorCode.ThrowIfError($"Topic {ExchangeName}");
+        (await admin.Topics.DeleteAsync([exchange.Topic]))[0].RequireSuccess();
     }
 
     /// <summary>One for each range; -1 without a commit.</summary>
@@ -221,6 +218,15 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             }
         }
     }
+}
+
+/// <summary>A group cannot be released or fanned out, because a fan-out of this topic holds it.</summary>
+public sealed class HeldForFanOutException(string group, string topic)
+    : AdminException($"Group {group} is held for a fan-out of {topic}, which has to end first.")
+{
+    public string Group => group;
+
+    public string Topic => topic;
 }
 
 /// <summary>How far a fan-out is, in offsets.</summary>

@@ -49,7 +49,7 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
     /// <summary>
     /// The last reset or deletion, without the topics that are gone. Throws <see cref="AdminException"/> unless it can be undone.
     /// </summary>
-    public async Task<OffsetChange> FindUndoableAsync()
+    internal async Task<OffsetChange> FindUndoableAsync()
     {
         var noted = await ReadNotedAsync();
         var change = (
@@ -77,22 +77,6 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
                 Moves = moves,
             }
             : throw new AdminException($"The topics of the last change of {group} were deleted.");
-    }
-
-    /// <summary>Restores the offsets from before a change, with their metadata. That is a change, too.</summary>
-    public async Task UndoAsync(OffsetChange change)
-    {
-        await admin.Holds.RequireChangeableAsync(group);
-        var byExistence = change.Moves.ToLookup(move => move.From is not null);
-        if (byExistence.Contains(false))
-            await admin.Commits.DeleteAsync(group, [.. byExistence[false].Select(move => move.Partition)]);
-        await admin.Commits.CommitAsync(
-            group,
-            byExistence[true]
-                .DistinctBy(move => move.Partition)
-                .ToDictionary(move => move.Partition, move => new GroupOffset(move.From!.Value, -1, move.Metadata)),
-            change.IsQueue
-        );
     }
 
     /// <summary>
@@ -163,7 +147,11 @@ public sealed record OffsetChange(long TimeMs, ChangeKind Kind, string? Caller, 
 /// <summary>
 /// The move in one partition. Null stands for no offset, or an unknown one. Metadata and topic id are the former offset's.
 /// </summary>
-public sealed record OffsetMove(TopicPartition Partition, long? From, long? To, string Metadata = "", Uuid TopicId = default);
+public sealed record OffsetMove(TopicPartition Partition, long? From, long? To, string Metadata = "", Uuid TopicId = default)
+{
+    internal static OffsetMove Between(IReadOnlyDictionary<TopicPartition, GroupOffset> committed, TopicPartition id, long? to) =>
+        new(id, committed.TryGetValue(id, out var known) ? known.Offset : null, to);
+}
 
 /// <summary>Why offsets moved.</summary>
 public enum ChangeKind

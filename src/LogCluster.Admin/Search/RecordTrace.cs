@@ -123,7 +123,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
     {
         const sbyte Available = 0;
         var ((topic, partition), offset, isBelowStart) = (step.Record.Partition, step.Record.Offset, step.HasPassed);
-        var topicId = (await admin.Cluster.DescribeAsync([topic])).Require(topic).Id;
+        var topicId = (await admin.Cluster.RequireTopicAsync(topic)).Id;
         await foreach (
             var stored in admin.Records.ReadShardAsync(
                 "__share_group_state",
@@ -175,7 +175,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
 
     private async Task<List<ConsumedRecord>> FindCopiesAsync(ConsumedRecord record, string topic)
     {
-        var partitions = (await admin.Cluster.DescribeAsync([topic])).Require(topic).Ids;
+        var partitions = (await admin.Cluster.RequireTopicAsync(topic)).Ids;
         var fetcher = await admin.Records.OpenAsync(
             partitions,
             new OffsetPosition.Since(Math.Max(0, record.TimestampMs - DeadLetterClient.ClockSlackMs)),

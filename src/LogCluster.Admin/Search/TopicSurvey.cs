@@ -6,34 +6,39 @@ namespace LogCluster.Admin.Search;
 /// <summary>Measures the logs of topics, as far as their leaders respond.</summary>
 public static class TopicSurvey
 {
-    /// <summary>Sizes are unknown to a user who may not describe the cluster.</summary>
-    public static async Task<List<PartitionExtent>> RunAsync(AdminClient admin, IEnumerable<TopicInfo> topics)
+    /// <summary>Returns the topics in their order. Sizes are unknown to a user who may not describe the cluster.</summary>
+    public static async Task<List<TopicExtent>> RunAsync(AdminClient admin, IReadOnlyCollection<TopicInfo> topics, bool withSizes = true)
     {
         var places = topics.SelectMany(topic => topic.Places).ToList();
         var ends = await admin.Offsets.FindKnownAsync(places, OffsetClient.Latest);
         var starts = await admin.Offsets.FindKnownAsync(places.Where(place => ends.ContainsKey(place.Id)), OffsetClient.Earliest);
-        var sizes = new Dictionary<TopicPartition, long?>();
-        try
-        {
-            foreach (var log in (await admin.Directories.DescribeAsync()).SelectMany(directory => directory.Logs))
-                sizes[log.Partition] = Math.Max(log.Bytes, sizes.GetValueOrDefault(log.Partition) ?? 0);
-        }
-        catch (AdminException e) when (e.Error.IsDenial())
-        {
-            // The sizes stay unknown.
-        }
+        var directories = withSizes ? await admin.Directories.DescribeAsync().IfAllowedAsync() : null;
+        var sizes = (directories ?? []).SelectMany(directory => directory.Logs).ToLookup(log => log.Partition, log => (long?)log.Bytes);
+        return [.. topics.Select(topic => new TopicExtent(topic, [.. topic.Places.Select(ExtentOf)]))];
 
-        return places.ConvertAll(place => new PartitionExtent(
-            place,
-            Find(starts, place),
-            Find(ends, place),
-            sizes.GetValueOrDefault(place.Id)
-        ));
+        PartitionExtent ExtentOf(PartitionPlace place) => new(place, Find(starts, place), Find(ends, place), sizes[place.Id].Max());
     }
 
     private static long? Find(SortedDictionary<TopicPartition, ListedOffset> offsets, PartitionPlace place) =>
         offsets.TryGetValue(place.Id, out var found) ? found.Offset : null;
 }
 
+/// <summary>The logs of a topic and their sums. A sum is null if one part is unknown, because a partial one would mislead.</summary>
+public sealed record TopicExtent(TopicInfo Topic, IReadOnlyList<PartitionExtent> Partitions)
+{
+    public long? Records => Sum(partition => partition.Records);
+
+    public long? Bytes => Sum(partition => partition.Bytes);
+
+    /// <summary>The number of offsets that were ever written, including deleted ones.</summary>
+    public long? Written => Sum(partition => partition.EndOffset);
+
+    private long? Sum(Func<PartitionExtent, long?> part) => Partitions.Aggregate((long?)0, (sum, partition) => sum + part(partition));
+}
+
 /// <summary>The offsets of a log, and the size of its largest replica. Each is null if it is unknown.</summary>
-public sealed record PartitionExtent(PartitionPlace Place, long? StartOffset, long? EndOffset, long? Bytes);
+public sealed record PartitionExtent(PartitionPlace Place, long? StartOffset, long? EndOffset, long? Bytes)
+{
+    /// <summary>The number of offsets in the log, which is at least the number of records.</summary>
+    public long? Records => EndOffset - StartOffset is { } count ? Math.Max(0, count) : null;
+}

@@ -39,6 +39,19 @@ public sealed class AclClient(Cluster cluster)
         return [.. matches.Select(match => match.ToAcl()).Distinct()];
     }
 
+    /// <summary>
+    /// Deletes exactly these ACLs, and then throws if one did not exist. Otherwise an operator would take a permission for revoked that
+    /// another ACL still gives.
+    /// </summary>
+    public async Task DeleteExactlyAsync(IReadOnlyList<Acl> acls, Action<IReadOnlyList<Acl>>? onDeleted = null)
+    {
+        var deleted = await DeleteAsync(acls.Select(AclFilter.Exactly));
+        if (deleted.Count > 0)
+            onDeleted?.Invoke(deleted);
+        if (acls.Except(deleted).FirstOrDefault() is { } missing)
+            throw new AdminException($"There is no ACL '{missing}'.", AdminFault.AclUnknown);
+    }
+
     /// <summary>Decides with the code of a node, from the cluster's ACLs and the settings of one broker.</summary>
     public async Task<AccessCheck> CheckAsync(Caller caller, AclOperation operation, Resource resource)
     {

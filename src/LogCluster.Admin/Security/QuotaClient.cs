@@ -20,8 +20,10 @@ public sealed class QuotaClient(Cluster cluster)
     }
 
     /// <summary>Makes all changes or none. A null rate removes the quota.</summary>
-    public async Task ChangeAsync(QuotaEntity entity, IEnumerable<(string Key, double? Rate)> changes)
+    public async Task ChangeAsync(QuotaEntity entity, IReadOnlyList<(string Key, double? Rate)> changes)
     {
+        if (changes.Any(change => change.Rate is not null))
+            UserClient.RequirePlainName(entity.User);
         var entry = new AlterClientQuotasRequest.EntryData();
         foreach (var (type, name) in entity.Parts)
             entry.Entity.Add(new() { EntityType = type, EntityName = name });

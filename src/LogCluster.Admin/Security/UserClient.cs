@@ -25,6 +25,13 @@ public sealed class UserClient(Cluster cluster)
         return credentials.ToLookup(one => one.User, one => one.Mechanism, StringComparer.Ordinal);
     }
 
+    /// <summary>Refuses a principal such as <c>User:alice</c> where a name is meant: it would never match the user.</summary>
+    internal static void RequirePlainName(string? user)
+    {
+        if (user?.StartsWith("User:", StringComparison.Ordinal) == true)
+            throw new AdminException("Write the name alone: only ACLs put User: before it.", AdminFault.InvalidInput);
+    }
+
     /// <summary>Whether the user owns a delegation token that this client may see. An anonymous client sees none.</summary>
     public async Task<bool> OwnsTokensAsync(string user)
     {

@@ -3,9 +3,11 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Topics;
 
-/// <summary>Describes, grows and trims topics.</summary>
+/// <summary>Creates, describes, grows, trims and deletes topics.</summary>
 public sealed class TopicClient(Cluster cluster)
 {
+    public const int NameLengthMax = 249;
+
     /// <summary>The most partitions of one page.</summary>
     private const int PagePartitionsMax = 2000;
 
@@ -103,7 +105,7 @@ public sealed class TopicClient(Cluster cluster)
     }
 
     /// <summary>Returns the partitions that could not be trimmed, with the reasons.</summary>
-    public async Task<SortedDictionary<TopicPartition, string>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
+    internal async Task<SortedDictionary<TopicPartition, string>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
     {
         var failed = new SortedDictionary<TopicPartition, string>();
         await cluster.Leaders.ForEachAsync(targets.Keys, (leader, partitions) => TrimAsync(leader, partitions, targets, failed));
@@ -161,24 +163,44 @@ public sealed class TopicClient(Cluster cluster)
         return retries;
     }
 
-    /// <summary>Null stands for the default of the cluster. Throws <see cref="AdminException"/>.</summary>
-    public async Task CreateAsync(string name, int? partitions, short? replicas, IEnumerable<KeyValuePair<string, string>> config)
+    /// <summary>Creates one topic, or throws. Null as a number stands for the default of the cluster.</summary>
+    public async Task CreateAsync(string name, int? partitions, short? replicas, IEnumerable<KeyValuePair<string, string>> config) =>
+        (await CreateAsync([name], new(partitions, replicas, config), validateOnly: false))[0].RequireSuccess();
+
+    /// <summary>Creates as many of these topics as it can, and returns the outcome for each.</summary>
+    public async Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<string> names, TopicLayout layout, bool validateOnly)
     {
-        var topic = new CreateTopicsRequest.CreatableTopic
+        if (names.Any(name => name.Length > NameLengthMax))
+            throw new AdminException($"The name of a topic has at most {NameLengthMax} characters.");
+        var request = new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, ValidateOnly = validateOnly };
+        foreach (var name in names)
         {
-            Name = name,
-            NumPartitions = partitions ?? -1,
-            ReplicationFactor = replicas ?? -1,
-        };
-        foreach (var (key, value) in config)
-            topic.Configs.Add(new() { Name = key, Value = value });
-        var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, Topics = [topic] });
-        response.Body.Topics[0].ErrorCode.ThrowIfError($"Topic {name}", response.Body.Topics[0].ErrorMessage);
+            var topic = new CreateTopicsRequest.CreatableTopic
+            {
+                Name = name,
+                NumPartitions = layout.Partitions ?? -1,
+                ReplicationFactor = layout.Replicas ?? -1,
+            };
+            foreach (var (index, brokers) in (layout.Assignment ?? []).Index())
+                topic.Assignments.Add(new() { PartitionIndex = index, BrokerIds = brokers });
+            foreach (var (key, value) in layout.Config)
+                topic.Configs.Add(new() { Name = key, Value = value });
+            request.Topics.Add(topic);
+        }
+
+        using var response = await (await cluster.ControllerAsync()).SendAsync(request);
+        return response.Body.Topics.ConvertAll(topic => new TopicOutcome(
+            topic.Name,
+            topic.TopicId,
+            topic.ErrorCode,
+            topic.ErrorMessage,
+            topic.NumPartitions,
+            topic.ReplicationFactor
+        ));
     }
 
-    /// <summary>Deletes by id, so that a new topic with the same name survives. Returns the result for each.</summary>
-    public async Task<List<DeleteTopicsResponse.DeletableTopicResult>> DeleteAsync(IReadOnlyList<TopicInfo> topics)
+    /// <summary>Deletes topics by id, so that a new topic with the same name survives. Returns the outcome for each.</summary>
+    internal async Task<List<TopicOutcome>> DeleteAsync(IReadOnlyList<TopicInfo> topics)
     {
         var controller = await cluster.ControllerAsync();
         using var response = await controller.SendAsync(
@@ -189,6 +211,28 @@ public sealed class TopicClient(Cluster cluster)
                 TopicNames = [.. topics.Select(topic => topic.Name)],
             }
         );
-        return response.Body.Responses;
+        return response.Body.Responses.ConvertAll(result =>
+        {
+            var name = result.Name ?? topics.FirstOrDefault(topic => topic.Id == result.TopicId)?.Name ?? $"{result.TopicId}";
+            return new TopicOutcome(name, result.TopicId, result.ErrorCode, result.ErrorMessage);
+        });
     }
+}
+
+/// <summary>The partitions, replicas and settings of a new topic. Null stands for the default of the cluster.</summary>
+/// <param name="Assignment">The brokers of each partition, instead of the two numbers.</param>
+public sealed record TopicLayout(
+    int? Partitions,
+    short? Replicas,
+    IEnumerable<KeyValuePair<string, string>> Config,
+    List<List<int>>? Assignment = null
+);
+
+/// <summary>The controller's response to the creation or deletion of one topic. Only a creation has the two numbers.</summary>
+public sealed record TopicOutcome(string Name, Uuid Id, ErrorCode Error, string? Message, int Partitions = 0, int Replicas = 0)
+{
+    /// <summary>The sentence that says why it failed; null after a success.</summary>
+    public string? Failure => Error == ErrorCode.None ? null : $"Topic {Name}: {Error.Describe(Message)}.";
+
+    public void RequireSuccess() => Error.ThrowIfError($"Topic {Name}", Message);
 }

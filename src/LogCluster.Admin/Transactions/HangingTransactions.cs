@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Transactions;
 public sealed class HangingTransactions(Cluster cluster, TransactionClient transactionClient)
 {
     /// <summary>A transaction that moves to another coordinator is unknown for a moment.</summary>
-    public static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
 
     /// <summary>
     /// The open transactions of partitions that their coordinator does not know, or that began longer ago than
@@ -25,6 +25,33 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         await Task.Delay(Confirmation, cluster.Time);
         var again = await FindSuspectsAsync(suspects.Select(suspect => suspect.Partition).ToHashSet(), longestTimeout);
         return again.FindAll(transaction => suspects.Exists(suspect => suspect.IsSame(transaction)));
+    }
+
+    /// <summary>
+    /// Finds the transactions with this first offset or producer that may be aborted in their partition alone. Refuses one that its
+    /// coordinator knows, because its other partitions could still be committed.
+    /// </summary>
+    public async Task<List<OpenTransaction>> PlanAbortAsync(
+        IReadOnlyCollection<TopicPartition> partitions,
+        long? startOffset,
+        long? producerId
+    )
+    {
+        await RequireUnknownAsync();
+        await Task.Delay(Confirmation, cluster.Time);
+        return await RequireUnknownAsync();
+
+        async Task<List<OpenTransaction>> RequireUnknownAsync()
+        {
+            var named = (await FindAsync(partitions)).FindAll(open =>
+                (startOffset ?? open.StartOffset) == open.StartOffset && (producerId ?? open.ProducerId) == open.ProducerId
+            );
+            if (named.Count == 0)
+                throw new AdminException($"No such transaction is open in {string.Join(", ", partitions)}.");
+            return named.Find(open => open.Known is not null) is { Known: { } known }
+                ? throw new KnownTransactionException(known.Id)
+                : named;
+        }
     }
 
     private async Task<List<OpenTransaction>> FindSuspectsAsync(IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
@@ -155,6 +182,12 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
             error.ThrowIfError($"{transaction.Partition}");
             return [];
         });
+}
+
+/// <summary>A transaction does not hang, so it must be aborted by its id.</summary>
+public sealed class KnownTransactionException(string id) : AdminException("The coordinator can end this transaction in all its partitions.")
+{
+    public string Id => id;
 }
 
 /// <summary>A transaction that is open in a partition.</summary>

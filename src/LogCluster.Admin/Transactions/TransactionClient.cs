@@ -108,7 +108,7 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         };
 
     /// <summary>Aborts the open transaction of an id, as its next producer would. The present one is fenced.</summary>
-    public async Task AbortAsync(TransactionInfo transaction)
+    internal async Task AbortAsync(TransactionInfo transaction)
     {
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
         while (true)

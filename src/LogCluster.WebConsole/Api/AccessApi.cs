@@ -1,4 +1,4 @@
-using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Core.Security;
 using LogCluster.WebConsole.Sessions;
 
@@ -10,7 +10,8 @@ internal static class AccessApi
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/users", UsersAsync).WithSummary("The users of SCRAM.");
-        api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user, or changes its password.");
+        api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user. With isNew=false it changes the password of one.");
+        api.MapGet("/users/deletion", PlanUserDeletionAsync).WithSummary("Previews the deletion of a user.");
         api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user. Its ACLs stay.");
         api.MapGet("/acls", AclsAsync).WithSummary("All ACLs.");
         api.MapPost("/acls", AddAclAsync).WithSummary("Adds an ACL.");
@@ -24,19 +25,22 @@ internal static class AccessApi
             (await admin.Users.ListAsync()).Select(user => new UserRow(user.Key, [.. user.Select(mechanism => mechanism.Name)])).ToArray()
         );
 
-    private static Task<Outcome> SetPasswordAsync(Session session, Credentials body) =>
+    private static Task<Outcome> SetPasswordAsync(Session session, Credentials body, bool isNew = true) =>
         session.ChangeAsync(async admin =>
         {
-            if (body.Password.Length == 0)
-                throw Input.BadRequest("The password is empty.");
-            await admin.Users.SetPasswordAsync(body.User, body.Password);
+            var change = new UserChange(admin, body.User);
+            await change.ApplyAsync(await change.PlanAsync(isNew ? UserAction.Create : UserAction.ChangePassword), body.Password);
             return $"Set the password of {body.User}.";
         });
+
+    private static Task<Preview> PlanUserDeletionAsync(Session session, string name) =>
+        session.CallAsync(async admin => Preview.Of((await new UserChange(admin, name).PlanAsync(UserAction.Delete)).Warnings));
 
     private static Task<Outcome> DeleteUserAsync(Session session, string name) =>
         session.ChangeAsync(async admin =>
         {
-            await admin.Users.DeleteAsync(name);
+            var change = new UserChange(admin, name);
+            await change.ApplyAsync(await change.PlanAsync(UserAction.Delete));
             return $"Deleted {name}.";
         });
 
@@ -53,10 +57,7 @@ internal static class AccessApi
     private static Task<Outcome> DeleteAclAsync(Session session, Acl body) =>
         session.ChangeAsync(async admin =>
         {
-            var filter = AclFilter.Exactly(body);
-            if (!(await admin.Acls.ListAsync(filter)).Contains(body))
-                throw new AdminException("There is no such ACL.");
-            await admin.Acls.DeleteAsync([filter]);
+            await admin.Acls.DeleteExactlyAsync([body]);
             return "Deleted the ACL.";
         });
 

@@ -61,7 +61,7 @@ internal static class ClusterApi
             .. quorum.Partition.CurrentVoters.Select(voter => new VoterRow(
                 voter.ReplicaId,
                 voter.ReplicaId == quorum.Partition.LeaderId,
-                Math.Max(0, quorum.Partition.HighWatermark - voter.LogEndOffset),
+                quorum.LagOf(voter),
                 quorum.SecondsSinceFetch(voter.ReplicaId)
             )),
         ];
@@ -114,7 +114,7 @@ public sealed record BrokerRow(int Id, string Address, string? Rack, bool IsFenc
 
 public sealed record DiskRow(string Path, bool HasFailed, int Replicas, long LogBytes, long? FreeBytes, double? UsedPercent);
 
-public sealed record VoterRow(int Id, bool IsLeader, long LagRecords, double? SilenceSeconds);
+public sealed record VoterRow(int Id, bool IsLeader, long? LagRecords, double? SilenceSeconds);
 
 /// <summary>All brokers together. The latency is that of produce requests inside a broker; null without any.</summary>
 public sealed record TrafficPoint(

@@ -45,7 +45,6 @@ public sealed record Credentials(string User, string Password);
     GenerationMode = JsonSourceGenerationMode.Metadata
 )]
 [JsonSerializable(typeof(Acl))]
-[JsonSerializable(typeof(ChangeRow))]
 [JsonSerializable(typeof(ChangeRow[]))]
 [JsonSerializable(typeof(ConfigEdit))]
 [JsonSerializable(typeof(Credentials))]
@@ -53,7 +52,7 @@ public sealed record Credentials(string User, string Password);
 [JsonSerializable(typeof(LoginState))]
 [JsonSerializable(typeof(Outcome))]
 [JsonSerializable(typeof(MovePlan))]
-[JsonSerializable(typeof(Move[]))]
+[JsonSerializable(typeof(Preview))]
 [JsonSerializable(typeof(NewRecord))]
 [JsonSerializable(typeof(NewTopic))]
 [JsonSerializable(typeof(QuotaRow))]

@@ -1,4 +1,5 @@
 using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -12,6 +13,7 @@ internal static class DeadLetterApi
     {
         api.MapGet("/dead-letters", TopicsAsync).WithSummary("The dead-letter topics.");
         api.MapGet("/dead-letters/{topic}", CountAsync).WithSummary("Counts by origin, group and reason: the 500 largest.");
+        api.MapGet("/dead-letters/{topic}/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of a selection.");
         api.MapPost("/dead-letters/{topic}/redrive", RedriveAsync).WithSummary("Sends the same selection back, each once.");
     }
 
@@ -27,18 +29,39 @@ internal static class DeadLetterApi
         CancellationToken aborted
     ) =>
         session.CallAsync(async admin =>
-            (await new DeadLetterClient(admin).CountAsync(new(topic, new(origin, group, reason)), aborted))
-                .Take(KindsMax)
-                .Select(count => new DeadLetterRow(
-                    count.Kind.Topic,
-                    count.Kind.Group,
-                    count.Kind.Reason,
-                    count.Count,
-                    count.Redriven,
-                    count.LastMs
-                ))
-                .ToArray()
+            RowsOf(await new DeadLetterClient(admin).CountAsync(new(topic, new(origin, group, reason)), aborted))
         );
+
+    private static DeadLetterRow[] RowsOf(IEnumerable<DeadLetterCount> counts) =>
+        [
+            .. counts
+                .Take(KindsMax)
+                .Select(one => new DeadLetterRow(
+                    one.Kind.Topic,
+                    one.Kind.Group,
+                    one.Kind.Reason,
+                    one.Count,
+                    one.Redriven,
+                    one.Waiting,
+                    one.LastMs
+                )),
+        ];
+
+    private static Task<Preview> PlanRedriveAsync(
+        Session session,
+        string topic,
+        string? origin,
+        string? group,
+        string? reason,
+        string? target,
+        CancellationToken aborted
+    ) =>
+        session.CallAsync(async admin =>
+        {
+            using var redrive = new Redrive(admin, new(topic, new(origin, group, reason)), target);
+            var plan = await redrive.PlanAsync(aborted);
+            return Preview.Of(plan.Warnings) with { IsReady = plan.Open.Count > 0, DeadLetters = RowsOf(plan.Open) };
+        });
 
     private static Task<Outcome> RedriveAsync(
         Session session,
@@ -51,12 +74,9 @@ internal static class DeadLetterApi
     ) =>
         session.ChangeAsync(async admin =>
         {
-            await admin.RequireTopicAsync(target ?? origin ?? throw Input.BadRequest("Name an origin or a target."));
             using var redrive = new Redrive(admin, new(topic, new(origin, group, reason)), target);
-            await redrive.RunAsync(_ => { }, aborted);
-            return "Records sent: "
-                + $"{redrive.SentCount}.{(redrive.GoneCount > 0 ? $" No longer in their origin: {redrive.GoneCount}." : "")}";
+            return $"Sent {await redrive.ApplyAsync(await redrive.PlanAsync(aborted), _ => { }, aborted)} records.";
         });
 }
 
-public sealed record DeadLetterRow(string? Origin, string? Group, string? Reason, long Count, long Redriven, long LastMs);
+public sealed record DeadLetterRow(string? Origin, string? Group, string? Reason, long Count, long Redriven, long Waiting, long LastMs);

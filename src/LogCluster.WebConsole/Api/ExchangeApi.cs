@@ -1,5 +1,5 @@
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -13,6 +13,7 @@ internal static class ExchangeApi
     {
         api.MapGet("/exchanges", ListAsync).WithSummary("All exchanges with their bindings.");
         api.MapGet("/exchanges/{name}", DescribeAsync).WithSummary("An exchange with its next 100 messages, or those of one id.");
+        api.MapGet("/exchanges/{name}/cancellation", PlanCancelAsync).WithSummary("Previews the cancellation of an id.");
         api.MapDelete("/exchanges/{name}/pending", CancelAsync).WithSummary("Cancels the pending messages with an id.");
     }
 
@@ -27,34 +28,17 @@ internal static class ExchangeApi
         {
             var client = new ExchangeClient(admin);
             var exchange = await client.RequireAsync(name);
-            var reports = await client.ReportAsync(exchange, PendingMax, id);
-            var pending = reports.SelectMany(
-                report => report.Value.Pending,
-                (report, one) => new PendingRow(report.Key, one.Offset, one.State, one.DueMs, one.Id, one.Key)
-            );
-            var all = reports.Values;
-            return new ExchangeDetails(
-                RowOf(exchange),
-                all.Sum(one => one.Delayed),
-                all.Sum(one => one.Prepared + one.InDoubt),
-                all.Sum(one => one.Undelivered),
-                [.. all.SelectMany(one => one.Obstacles).Distinct(StringComparer.Ordinal)],
-                [.. pending.OrderBy(one => one.DueMs).Take(PendingMax)]
-            );
+            return new ExchangeDetails(RowOf(exchange), await client.DescribeAsync(exchange, PendingMax, id));
         });
+
+    private static Task<Preview> PlanCancelAsync(Session session, string name, string id) =>
+        session.CallAsync(async admin => Preview.Of((await new MessageCancellation(admin).PlanAsync(name, id)).Warnings));
 
     private static Task<Outcome> CancelAsync(Session session, string name, string id) =>
         session.ChangeAsync(async admin =>
         {
-            var client = new ExchangeClient(admin);
-            var exchange = await client.RequireAsync(name);
-            var partitions = (await client.ReportAsync(exchange, pendingMax: 1, id))
-                .Where(report => report.Value.Pending.Count > 0)
-                .Select(report => report.Key)
-                .ToList();
-            if (id.Length == 0 || partitions.Count == 0)
-                throw new AdminException($"{name} has no pending message with the id {id}. It may be due already.");
-            await client.CancelAsync(exchange, id, partitions);
+            var cancellation = new MessageCancellation(admin);
+            await cancellation.ApplyAsync(await cancellation.PlanAsync(name, id));
             return $"Cancelled {id}.";
         });
 }
@@ -62,13 +46,4 @@ internal static class ExchangeApi
 /// <summary>A binding is TOPIC or TOPIC:PATTERN. Side topics take unrouted messages, dead letters and check-backs.</summary>
 public sealed record ExchangeRow(string Name, string Type, string[] Bindings, string[] SideTopics);
 
-public sealed record ExchangeDetails(
-    ExchangeRow Exchange,
-    long Delayed,
-    long Prepared,
-    long Undelivered,
-    string[] Obstacles,
-    PendingRow[] Pending
-);
-
-public sealed record PendingRow(int Partition, long Offset, string State, long DueMs, string? Id, string? Key);
+public sealed record ExchangeDetails(ExchangeRow Exchange, ExchangeStatus Status);

@@ -2,6 +2,7 @@ using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Rules.Diagnosis;
 using LogCluster.WebConsole.Sessions;
@@ -20,10 +21,11 @@ internal static class GroupApi
         api.MapGet("/group/history", HistoryAsync).WithSummary("Resets, deletions and the last commits, oldest first.");
         api.MapGet("/group/reset", PlanResetAsync).WithSummary("Previews a reset.");
         api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or held.");
-        api.MapGet("/group/undo", PlanUndoAsync).WithSummary("The change that an undo would take back.");
+        api.MapGet("/group/undo", PlanUndoAsync).WithSummary("Previews an undo of the last reset or deletion.");
         api.MapPost("/group/undo", UndoAsync).WithSummary("Takes back the last change, which must have this time.");
+        api.MapGet("/group/hold", PlanHoldAsync).WithSummary("Previews a hold, or a release if isHeld is false.");
         api.MapPost("/group/hold", HoldAsync).WithSummary("Takes all partitions from the members.");
-        api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Gives them back.");
+        api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Gives the members their partitions back.");
     }
 
     private static Task<View<GroupRow[]>> ListAsync(Session session) =>
@@ -97,58 +99,51 @@ internal static class GroupApi
     private static ChangeRow RowOf(OffsetChange change) =>
         new(change.TimeMs, change.Kind, change.Caller, [.. change.Moves.Select(Move.Of)]);
 
-    private static Task<Move[]> PlanResetAsync(Session session, string name, string topic, string to, CancellationToken aborted) =>
+    private static Task<Preview> PlanResetAsync(Session session, string name, string topic, string to) =>
         session.CallAsync(async admin =>
         {
-            var wanted = await Input.Position(to).ResolveAsync(admin.Offsets, (await admin.RequireTopicAsync(topic)).Ids);
-            return (await new GroupPosition(admin, name, aborted).PlanAsync(wanted)).Select(Move.Of).ToArray();
+            var plan = await new OffsetReset(admin, name).PlanAsync((await admin.Cluster.RequireTopicAsync(topic)).Ids, Input.Position(to));
+            return Preview.Of(plan.Warnings, plan.Moves);
         });
 
-    private static Task<Outcome> ResetAsync(Session session, string name, MovePlan body, CancellationToken aborted) =>
+    private static Task<Outcome> ResetAsync(Session session, string name, MovePlan body) =>
         session.ChangeAsync(async admin =>
         {
-            await RequireStillAsync(admin, name);
-            await new GroupPosition(admin, name, aborted).PlanAsync(body.Targets());
-            await admin.Commits.CommitAsync(name, body.Targets());
+            var reset = new OffsetReset(admin, name);
+            await reset.ApplyAsync(await reset.PlanAsync(body.Targets()));
             return $"Moved the offsets of {name}.";
         });
 
-    private static Task<ChangeRow> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
-        session.CallAsync(async admin => RowOf(await new OffsetHistory(admin, name, aborted).FindUndoableAsync()));
+    private static Task<Preview> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await new OffsetUndo(admin, name).PlanAsync(expectedTimeMs: null, aborted);
+            return Preview.Of(plan.Offsets.Warnings, plan.Offsets.Moves) with { TimeMs = plan.Change.TimeMs };
+        });
 
     private static Task<Outcome> UndoAsync(Session session, string name, long timeMs, CancellationToken aborted) =>
         session.ChangeAsync(async admin =>
         {
-            await RequireStillAsync(admin, name);
-            var history = new OffsetHistory(admin, name, aborted);
-            var change = await history.FindUndoableAsync();
-            if (change.TimeMs != timeMs)
-                throw new AdminException("Somebody has moved the offsets since your preview.");
-            await history.UndoAsync(change);
+            var undo = new OffsetUndo(admin, name);
+            await undo.ApplyAsync(await undo.PlanAsync(timeMs, aborted));
             return $"Restored the offsets of {name}.";
         });
 
-    /// <summary>Neither a member nor an open transaction may overwrite the change.</summary>
-    private static async Task RequireStillAsync(AdminClient admin, string name)
-    {
-        await admin.Holds.RequireChangeableAsync(name);
-        await admin.Commits.FetchAsync(name, isStable: true);
-    }
+    private static Task<Preview> PlanHoldAsync(Session session, string name, bool isHeld) =>
+        session.CallAsync(async admin => Preview.Of((await new GroupHold(admin, name).PlanAsync(isHeld)).Warnings));
 
-    private static Task<Outcome> HoldAsync(Session session, string name) =>
+    private static Task<Outcome> HoldAsync(Session session, string name) => ChangeHoldAsync(session, name, isHeld: true);
+
+    private static Task<Outcome> ReleaseAsync(Session session, string name) => ChangeHoldAsync(session, name, isHeld: false);
+
+    private static Task<Outcome> ChangeHoldAsync(Session session, string name, bool isHeld) =>
         session.ChangeAsync(async admin =>
         {
-            await admin.Holds.HoldAsync(name);
-            return $"Holding {name}.";
-        });
-
-    private static Task<Outcome> ReleaseAsync(Session session, string name) =>
-        session.ChangeAsync(async admin =>
-        {
-            if (await BacklogFanOut.FindTopicAsync(admin, name) is { } topic)
-                throw new AdminException($"{name} is held for a fan-out of {topic}. End that with logctl backlog fan-out.");
-            await admin.Holds.ReleaseAsync(name);
-            return $"Released {name}.";
+            var hold = new GroupHold(admin, name);
+            var hasChanged = await hold.ApplyAsync(await hold.PlanAsync(isHeld));
+            return isHeld ? $"Holding {name}."
+                : hasChanged ? $"Released {name}."
+                : $"{name} was not held.";
         });
 }
 

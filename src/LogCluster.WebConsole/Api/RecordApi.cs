@@ -29,10 +29,9 @@ internal static class RecordApi
     private static Task<View<RecordList>> SearchAsync(Session session, string topic, RecordQuery body, CancellationToken aborted) =>
         session.CallAsync(client => View.OfAsync(client, async admin =>
             {
-                var info = await admin.RequireTopicAsync(topic);
-                var places = info.Places.Where(place => (body.Partition ?? place.Id.Partition) == place.Id.Partition).ToList();
-                if (places.Count == 0)
-                    throw Input.BadRequest($"{topic} has no partition {body.Partition}.");
+                var info = await admin.Cluster.RequireTopicAsync(topic);
+                var wanted = body.Partition is { } only ? [info.RequirePartition(only)] : info.Ids.ToHashSet();
+                var places = info.Places.Where(place => wanted.Contains(place.Id));
                 var reachable = (await admin.Offsets.FindKnownAsync(places, OffsetClient.Latest)).Keys.ToList();
                 var cursor = body.Cursor ?? [];
                 var start = body.From is { Length: > 0 } text
@@ -106,9 +105,9 @@ internal static class RecordApi
 
     private static async Task<string> SendAsync(AdminClient admin, string topic, NewRecord record)
     {
-        var info = await admin.RequireTopicAsync(topic);
-        if (record.Partition is { } wanted && info.Find(wanted) is null)
-            throw Input.BadRequest($"{topic} has no partition {wanted}.");
+        var info = await admin.Cluster.RequireTopicAsync(topic);
+        if (record.Partition is { } wanted)
+            info.RequirePartition(wanted);
         if (Array.Exists(record.Headers, header => header is null))
             throw Input.BadRequest("A header cannot be null.");
         using var producer = await RecordProducer.CreateAsync(admin.Cluster, info, new());

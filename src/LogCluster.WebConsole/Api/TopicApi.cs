@@ -1,6 +1,5 @@
-using LogCluster.Admin;
 using LogCluster.Admin.Configs;
-using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Search;
 using LogCluster.WebConsole.Sessions;
 
@@ -11,25 +10,24 @@ internal static class TopicApi
 {
     /// <summary>DYNAMIC_TOPIC_CONFIG in DescribeConfigs.</summary>
     private const sbyte OwnSource = 1;
-    private const int NameLengthMax = 249;
 
     public static void Map(RouteGroupBuilder api)
     {
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
         api.MapGet("/topics/{topic}/config", ConfigAsync).WithSummary("The settings of a topic, with their meanings.");
+        api.MapGet("/topics/{topic}/config/change", PlanConfigAsync).WithSummary("Previews the change of a key.");
         api.MapPost("/topics/{topic}/config", ConfigureAsync).WithSummary("Sets a key. A null value restores its default.");
         api.MapGet("/topics/{topic}/trim", PlanTrimAsync).WithSummary("Previews a trim: the log start offsets that would move.");
         api.MapPost("/topics/{topic}/trim", TrimAsync)
             .WithSummary("Deletes the records that a preview has shown. Needs the id of the topic.");
+        api.MapGet("/topics/{topic}/deletion", PlanDeletionAsync).WithSummary("Previews the deletion of a topic.");
         api.MapDelete("/topics/{topic}", DeleteAsync).WithSummary("Deletes a topic with its records. Needs its id.");
     }
 
     private static Task<Outcome> CreateAsync(Session session, NewTopic body) =>
         session.ChangeAsync(async admin =>
         {
-            if (body.Name.Length > NameLengthMax)
-                throw Input.BadRequest($"The name of a topic has at most {NameLengthMax} characters.");
             await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, body.Config ?? []);
             return $"Created {body.Name}.";
         });
@@ -37,8 +35,8 @@ internal static class TopicApi
     private static Task<View<TopicDetails>> DescribeAsync(Session session, string topic) =>
         session.ViewAsync($"topic {topic}", async admin =>
         {
-            var info = await admin.RequireTopicAsync(topic);
-            return new TopicDetails($"{info.Id}", [.. (await TopicSurvey.RunAsync(admin, [info])).Select(RowOf)]);
+            var extent = (await TopicSurvey.RunAsync(admin, [await admin.Cluster.RequireTopicAsync(topic)]))[0];
+            return new TopicDetails($"{extent.Topic.Id}", extent.Records, extent.Bytes, [.. extent.Partitions.Select(RowOf)]);
         });
 
     private static PartitionRow RowOf(PartitionExtent extent)
@@ -51,6 +49,7 @@ internal static class TopicApi
             [.. info.InSync],
             extent.StartOffset,
             extent.EndOffset,
+            extent.Records,
             extent.Bytes
         );
     }
@@ -62,66 +61,70 @@ internal static class TopicApi
                 .ToArray()
         );
 
+    private static Task<Preview> PlanConfigAsync(Session session, string topic, string key, string? value) =>
+        session.CallAsync(async admin =>
+            Preview.Of((await new SettingsChange(admin, ResourceName.Topic(topic)).PlanAsync([ChangeOf(key, value)])).Warnings)
+        );
+
     private static Task<Outcome> ConfigureAsync(Session session, string topic, ConfigEdit body) =>
         session.ChangeAsync(async admin =>
         {
-            await admin.Configs.ApplyAsync(
-                ResourceName.Topic(topic),
-                [new(body.Key, body.Value is null ? ConfigChange.DeleteOperation : ConfigChange.SetOperation, body.Value)],
-                validateOnly: false
-            );
+            await new SettingsChange(admin, ResourceName.Topic(topic)).ApplyAsync(new([ChangeOf(body.Key, body.Value)]));
             return $"Changed {body.Key}.";
         });
 
-    private static Task<Move[]> PlanTrimAsync(Session session, string topic, string to) =>
+    private static ConfigChange ChangeOf(string key, string? value) =>
+        new(key, value is null ? ConfigChange.DeleteOperation : ConfigChange.SetOperation, value);
+
+    private static Task<Preview> PlanTrimAsync(Session session, string topic, string to) =>
         session.CallAsync(async admin =>
         {
-            var range = await admin.Records.OpenAsync(
-                (await admin.RequireTopicAsync(topic)).Ids,
-                to: Input.Position(to),
-                isCommittedOnly: false
-            );
-            return range
-                .Positions.Select(start => new Move(topic, start.Key.Partition, start.Value, range.Ends[start.Key]))
-                .Where(move => move.To > move.From)
-                .ToArray();
+            var plan = await new TopicTrim(admin).PlanAsync((await admin.Cluster.RequireTopicAsync(topic)).Ids, Input.Position(to));
+            return Preview.Of(plan.Warnings, plan.Moves) with { IsReady = plan.Moves.Count > 0 };
         });
 
     private static Task<Outcome> TrimAsync(Session session, string topic, string id, MovePlan body) =>
         session.ChangeAsync(async admin =>
         {
-            await RequireSameAsync(admin, topic, id);
             var targets = body.Targets();
             if (targets.Keys.Any(partition => partition.Topic != topic))
                 throw Input.BadRequest($"Every move must be one of {topic}.");
-            var failed = await admin.Topics.TrimAsync(targets);
-            return failed.Count == 0
-                ? $"Trimmed {topic}."
-                : throw new AdminException($"{failed.Count} of {targets.Count} partitions were not trimmed: {failed.Values.First()}.");
+            await admin.Cluster.RequireTopicAsync(topic, id);
+            var trim = new TopicTrim(admin);
+            (await trim.ApplyAsync(await trim.PlanAsync(targets))).RequireComplete();
+            return $"Trimmed {topic}.";
         });
+
+    private static Task<Preview> PlanDeletionAsync(Session session, string topic) =>
+        session.CallAsync(async admin =>
+            Preview.Of((await new TopicDeletion(admin).PlanAsync([await admin.Cluster.RequireTopicAsync(topic)])).Warnings)
+        );
 
     private static Task<Outcome> DeleteAsync(Session session, string topic, string id) =>
         session.ChangeAsync(async admin =>
         {
-            var result = (await admin.Topics.DeleteAsync([await RequireSameAsync(admin, topic, id)]))[0];
-            result.ErrorCode.ThrowIfError($"Topic {topic}", result.ErrorMessage);
+            var plan = new DeletionPlan([await admin.Cluster.RequireTopicAsync(topic, id)]);
+            (await new TopicDeletion(admin).ApplyAsync(plan))[0].RequireSuccess();
             return $"Deleted {topic}.";
         });
-
-    private static async Task<TopicInfo> RequireSameAsync(AdminClient admin, string topic, string id)
-    {
-        var info = await admin.RequireTopicAsync(topic);
-        return $"{info.Id}" == id ? info : throw new AdminException($"{topic} is not the topic that you looked at: it has another id.");
-    }
 }
 
 /// <summary>Null stands for the default of the cluster.</summary>
 public sealed record NewTopic(string Name, int? Partitions = null, short? Replicas = null, Dictionary<string, string>? Config = null);
 
-public sealed record TopicDetails(string Id, PartitionRow[] Partitions);
+public sealed record TopicDetails(string Id, long? Records, long? Bytes, PartitionRow[] Partitions);
 
 /// <summary>The leader is -1 if there is none.</summary>
-public sealed record PartitionRow(int Partition, int Leader, int[] Replicas, int[] InSync, long? StartOffset, long? EndOffset, long? Bytes);
+public sealed record PartitionRow(
+    int Partition,
+    int Leader,
+    int[] Replicas,
+    int[] InSync,
+    long? StartOffset,
+    long? EndOffset,
+    long? Records,
+    long? Bytes
+);
 
 public sealed record ConfigRow(string Key, string? Value, bool IsOwn, string? Meaning);
 

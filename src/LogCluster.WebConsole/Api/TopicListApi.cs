@@ -62,33 +62,31 @@ internal static class TopicListApi
     {
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
         var atMs = admin.NowMs();
-        var extents = (await TopicSurvey.RunAsync(admin, topics)).ToLookup(extent => extent.Place.Id.Topic, StringComparer.Ordinal);
+        var silent = await admin.Cluster.FindSilentAsync();
+        var extents = await TopicSurvey.RunAsync(admin, topics);
         var groups = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
         var lags = groups
             .Where(group => !group.Description.IsRedriveLedger)
             .SelectMany(group => group.Partitions.GroupBy(lag => lag.Partition.Topic, StringComparer.Ordinal))
             .ToLookup(topic => topic.Key, PartitionLag.TotalOf, StringComparer.Ordinal);
-        var written = topics.ToDictionary(topic => (topic.Name, topic.Id), topic => Total(topic, extent => extent.EndOffset));
-        return new(atMs, written, [.. topics.Select(RowOf)]);
-
-        long? Total(TopicInfo topic, Func<PartitionExtent, long?> part) =>
-            extents[topic.Name].Aggregate((long?)0, (sum, extent) => sum + part(extent));
+        var written = extents.ToDictionary(extent => (extent.Topic.Name, extent.Topic.Id), extent => extent.Written);
+        return new(atMs, written, extents.ConvertAll(extent => RowOf(extent.Topic, extent)));
 
         double? RateOf((string, Uuid) topic) =>
             former is not null && atMs > former.AtMs && written[topic] - former.Written.GetValueOrDefault(topic) is >= 0 and var count
                 ? count * 1000.0 / (atMs - former.AtMs)
                 : null;
 
-        TopicRow RowOf(TopicInfo topic) =>
+        TopicRow RowOf(TopicInfo topic, TopicExtent extent) =>
             new(
                 topic.Name,
                 topic.IsInternal,
                 topic.Partitions.Count,
-                topic.Partitions.Count(partition => partition.Leader == NodeId.None),
-                topic.Partitions.Count(partition => partition.InSync.Count < partition.Replicas.Count),
-                Total(topic, extent => extent.EndOffset - extent.StartOffset),
+                topic.CountOffline(silent),
+                topic.CountUnderReplicated(silent),
+                extent.Records,
                 RateOf((topic.Name, topic.Id)),
-                Total(topic, extent => extent.Bytes),
+                extent.Bytes,
                 lags[topic.Name].Count(),
                 lags[topic.Name].Max()
             );

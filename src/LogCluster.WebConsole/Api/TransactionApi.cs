@@ -1,5 +1,4 @@
-using LogCluster.Admin.Connections;
-using LogCluster.Admin.Transactions;
+using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -10,6 +9,7 @@ internal static class TransactionApi
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/transactions", ListAsync).WithSummary("All transactional ids.");
+        api.MapGet("/transactions/abort", PlanAbortAsync).WithSummary("Previews the abort of the transaction that began at this time.");
         api.MapDelete("/transactions", AbortAsync).WithSummary("Aborts the transaction that began at this time, and fences its producer.");
     }
 
@@ -27,13 +27,14 @@ internal static class TransactionApi
                 .ToArray()
         );
 
+    private static Task<Preview> PlanAbortAsync(Session session, string id, long startedMs) =>
+        session.CallAsync(async admin => Preview.Of((await new TransactionAbort(admin).PlanAsync(id, startedMs)).Warnings));
+
     private static Task<Outcome> AbortAsync(Session session, string id, long startedMs) =>
         session.ChangeAsync(async admin =>
         {
-            var transaction = await admin.Transactions.DescribeAsync(id);
-            if (transaction.State != TransactionInfo.Ongoing || transaction.StartedMs != startedMs)
-                throw new AdminException($"That transaction of {id} has ended.");
-            await admin.Transactions.AbortAsync(transaction);
+            var abort = new TransactionAbort(admin);
+            await abort.ApplyAsync(await abort.PlanAsync(id, startedMs));
             return $"Aborted the transaction of {id}.";
         });
 }

@@ -3,6 +3,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
 using LogCluster.Networking.Tcp;
 
@@ -122,6 +123,14 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         return NearestWord.Suggest(topic, known) is { Length: > 0 } suggestion ? suggestion
             : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}"
             : "";
+    }
+
+    /// <summary>Prints warnings on stderr, after the output so far.</summary>
+    public void Warn(IEnumerable<PlanWarning> warnings)
+    {
+        Output.Flush();
+        foreach (var warning in warnings)
+            Errors.WriteLine(SafeText.Escape(WarningText.Of(warning)));
     }
 
     public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);

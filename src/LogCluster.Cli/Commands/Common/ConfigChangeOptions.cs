@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Configs;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
@@ -40,6 +41,20 @@ internal sealed class ConfigChangeOptions
         if (changes.GroupBy(change => change.Name, StringComparer.Ordinal).FirstOrDefault(group => group.Count() > 1) is { } twice)
             throw new WrongCommandLineException($"{twice.Key} is changed twice.");
         return changes;
+    }
+
+    /// <summary>Makes the changes. With <c>--validate-only</c> it only has them checked, and shows their warnings.</summary>
+    public static async Task ApplyAsync(
+        CommandContext context,
+        ResourceName resource,
+        IReadOnlyList<ConfigChange> changes,
+        bool validateOnly
+    )
+    {
+        var change = new SettingsChange(context.Admin, resource);
+        var plan = validateOnly ? await change.PlanAsync(changes) : new(changes);
+        await change.ApplyAsync(plan, validateOnly);
+        context.Warn(plan.Warnings);
     }
 }
 

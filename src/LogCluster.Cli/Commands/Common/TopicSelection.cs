@@ -73,11 +73,7 @@ internal static class TopicSelection
                 (name, partitions) = (printed.Topic, [printed.Partition]);
             var topic = metadata.Require(name);
             foreach (var partition in partitions ?? [.. topic.Partitions.Select(known => known.Partition)])
-            {
-                if (topic.Find(partition) is null)
-                    throw new LogctlException($"Topic {name} has no partition {partition}; it has {topic.Partitions.Count}.");
-                found.Add(new TopicPartition(name, partition));
-            }
+                found.Add(topic.RequirePartition(partition));
         }
 
         return found;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
@@ -99,9 +100,10 @@ internal static class ExecuteOption
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 
-    public static void Remind(CommandContext context, Option<bool> execute)
+    /// <summary>Ends the output of a change. A dry run shows all warnings; a real one only says that it created a group or undid a change.</summary>
+    public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
     {
-        context.Output.Flush();
+        context.Warn(warnings.Where(warning => !context.Get(execute) || warning is PlanWarning.GroupCreated or PlanWarning.ChangeUndone));
         if (!context.Get(execute))
             CommandContext.Errors.WriteLine("Nothing was changed. Use --execute to make the change.");
     }

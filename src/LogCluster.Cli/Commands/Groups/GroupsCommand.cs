@@ -1,7 +1,6 @@
 using System.CommandLine;
-using LogCluster.Admin;
 using LogCluster.Admin.Groups;
-using LogCluster.Admin.Positions;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -312,46 +311,27 @@ internal static class GroupsDeleteCommand
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>
-        Create(
-            common,
-            "hold",
-            "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.",
-            async (admin, group) =>
-            {
-                await admin.Holds.HoldAsync(group);
-                if ((await admin.Groups.DescribeAsync(group)).ProtocolType is "")
-                    await CommandContext.Errors.WriteLineAsync(
-                        "Note: this group never had members. Consumers that assign partitions themselves go on reading."
-                    );
-                return "held";
-            }
-        );
+        Create(common, "hold", "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.");
 
     public static LogctlCommand Release(CommonOptions common) =>
-        Create(common, "release", "Ends a hold: the members go on from the committed offsets.", async (admin, group) =>
-        {
-            if (await BacklogFanOut.FindTopicAsync(admin, group) is { } topic)
-                throw new LogctlException(
-                    $"Group {group} is held for a fan-out. Go on with it, or add --cancel: "
-                        + $"logctl backlog fan-out {SafeText.Quote(group)} {topic} --execute"
-                );
-            var wasHeld = await admin.Holds.ReleaseAsync(group);
-            return wasHeld ? "released" : $"was not held, and is {(await admin.Groups.DescribeAsync(group)).State}";
-        });
+        Create(common, "release", "Ends a hold: the members go on from the committed offsets.");
 
-    private static LogctlCommand Create(
-        CommonOptions common,
-        string verb,
-        string description,
-        Func<AdminClient, string, Task<string>> change
-    )
+    private static LogctlCommand Create(CommonOptions common, string verb, string description)
     {
         var name = GroupArgument.One();
         return new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name }.WithChange(common, async context =>
         {
-            var outcome = await change(context.Admin, context.Get(name));
+            var group = context.Get(name);
+            var hold = new GroupHold(context.Admin, group);
+            var plan = await hold.PlanAsync(isHeld: verb == "hold");
+            var hasChanged = await hold.ApplyAsync(plan);
+            context.Warn(plan.Warnings);
+            var outcome =
+                plan.IsHeld ? "held"
+                : hasChanged ? "released"
+                : $"was not held, and is {(await context.Admin.Groups.DescribeAsync(group)).State}";
             using var rows = context.Rows("group", "action");
-            rows.Write(context.Get(name), outcome);
+            rows.Write(group, outcome);
         });
     }
 }

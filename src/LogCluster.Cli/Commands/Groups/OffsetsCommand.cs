@@ -1,3 +1,4 @@
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -132,28 +133,17 @@ internal static class OffsetsDeleteCommand
         }.WithChange(common, async context =>
         {
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
-            var group = await context.Admin.Groups.DescribeAsync(context.Get(name));
-            await OffsetPlan.CheckGroupAsync(context, execute, group.Group);
-            var offsets = (await context.Admin.Commits.FetchAsync(group.Group))
-                .Where(entry => TopicSelection.Contains(selected, entry.Key))
-                .ToList();
-            if (offsets.Count == 0)
-                throw new LogctlException($"Group {group.Group} has no committed offsets for these topics.");
+            var deletion = new OffsetDeletion(context.Admin, context.Get(name));
+            var plan = await deletion.PlanAsync(id => TopicSelection.Contains(selected, id));
             if (context.Get(execute))
-                await context.Admin.Commits.DeleteAsync(group.Group, [.. offsets.Select(entry => entry.Key)]);
+                await deletion.ApplyAsync(plan);
             using (var rows = context.Rows("group", "topic", "partition", "offset", "action"))
             {
-                foreach (var (partition, committed) in offsets)
-                    rows.Write(
-                        group.Group,
-                        partition.Topic,
-                        partition.Partition,
-                        committed.Offset,
-                        ExecuteOption.Action(context, execute, "delete")
-                    );
+                foreach (var (id, offset, _, _, _) in plan.Moves)
+                    rows.Write(plan.Group, id.Topic, id.Partition, offset, ExecuteOption.Action(context, execute, "delete"));
             }
 
-            ExecuteOption.Remind(context, execute);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 }

@@ -28,7 +28,9 @@ internal static class OffsetsCommitCommand
             offsets,
             execute,
         }.WithChange(common, context =>
-            OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.Parse(context.Get(offsets) ?? []))
+            OffsetsResetCommand.RunAsync(context, execute, context.Get(name), reset =>
+                reset.PlanAsync(OffsetAssignments.Parse(context.Get(offsets) ?? []))
+            )
         );
     }
 }
@@ -47,7 +49,9 @@ internal static class OffsetsImportCommand
             file,
             execute,
         }.WithChange(common, context =>
-            OffsetPlan.RunAsync(context, execute, context.Get(name), OffsetAssignments.ReadFile(context.Get(file)))
+            OffsetsResetCommand.RunAsync(context, execute, context.Get(name), reset =>
+                reset.PlanAsync(OffsetAssignments.ReadFile(context.Get(file)))
+            )
         );
     }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -75,29 +76,11 @@ internal static class OffsetsUndoCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var group = context.Get(name);
-            var history = new OffsetHistory(context.Admin, group, context.Cancellation);
-            var change = await history.FindUndoableAsync();
-            await CommandContext.Errors.WriteLineAsync(
-                SafeText.Escape(
-                    $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
-                        + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}."
-                )
-            );
-            await OffsetPlan.CheckGroupAsync(context, execute, group);
-            var current = await context.Admin.Commits.FetchAsync(group);
+            var undo = new OffsetUndo(context.Admin, context.Get(name));
+            var plan = await undo.PlanAsync(expectedTimeMs: null, context.Cancellation);
             if (context.Get(execute))
-                await history.UndoAsync(change);
-            OffsetPlan.Show(
-                context,
-                execute,
-                group,
-                change.Moves.Select(move => new OffsetMove(
-                    move.Partition,
-                    current.TryGetValue(move.Partition, out var now) ? now.Offset : null,
-                    move.From
-                ))
-            );
+                await undo.ApplyAsync(plan);
+            OffsetsResetCommand.Show(context, execute, plan.Offsets);
         });
     }
 }

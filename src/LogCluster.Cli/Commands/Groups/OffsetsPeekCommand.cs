@@ -1,4 +1,5 @@
 using System.CommandLine;
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Messages;
@@ -67,22 +68,14 @@ internal static class OffsetsSkipCommand
         {
             if ((await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse([context.Get(partition)]))).ToList() is not [var id])
                 throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
-            var group = (await context.Admin.Groups.DescribeAsync(context.Get(name))).Group;
-            var target = context.Get(deadLetters) is { } topic ? (await context.Cluster.DescribeAsync([topic])).Require(topic) : null;
-            await OffsetPlan.CheckGroupAsync(context, execute, group);
-            var position = new GroupPosition(context.Admin, group, context.Cancellation);
-            var record = await position.FindNextAsync(id);
+            var skip = new RecordSkip(context.Admin, context.Get(name));
+            var plan = await skip.PlanAsync(id, context.Get(deadLetters), context.Cancellation);
             if (context.Get(execute))
-                await position.SkipAsync(record, target);
+                await skip.ApplyAsync(plan);
+            var action = ExecuteOption.Action(context, execute, plan.DeadLetters is null ? "skip" : $"skip into {plan.DeadLetters.Name}");
             using (var rows = context.Rows("group", "record", "key", "value", "action"))
-                rows.Write(
-                    group,
-                    record.Address,
-                    Shorten(record.Key),
-                    Shorten(record.Value),
-                    ExecuteOption.Action(context, execute, target is null ? "skip" : $"skip into {target.Name}")
-                );
-            ExecuteOption.Remind(context, execute);
+                rows.Write(context.Get(name), plan.Record.Address, Shorten(plan.Record.Key), Shorten(plan.Record.Value), action);
+            ExecuteOption.Remind(context, execute, plan.Offsets.Warnings);
         });
 
         static string? Shorten(byte[]? bytes) => RecordPrinter.Text(bytes) is { } text ? Excerpt.Of(text) : null;

@@ -62,7 +62,7 @@ internal static class BenchProduceCommand
         {
             if (context.Get(records) < 1 || context.Get(size) is < 0 or > ValueBytesMax)
                 throw new WrongCommandLineException($"--records must be at least 1, and --size between 0 and {ValueBytesMax}.");
-            var target = (await context.Cluster.DescribeAsync([context.Get(topic)])).Require(context.Get(topic));
+            var target = await context.Cluster.RequireTopicAsync(context.Get(topic));
             var settings = new ProducerSettings { Codec = context.Get(codec), Acks = context.Get(acks) ?? ProducerSettings.AllReplicas };
             using var producer = await RecordProducer.CreateAsync(context.Cluster, target, settings);
             var value = new byte[context.Get(size)];
@@ -99,7 +99,7 @@ internal static class BenchConsumeCommand
             records,
         }.WithAction(common, async context =>
         {
-            var source = (await context.Cluster.DescribeAsync([context.Get(topic)])).Require(context.Get(topic));
+            var source = await context.Cluster.RequireTopicAsync(context.Get(topic));
             TopicPartition[] partitions = [.. source.Partitions.Select(partition => new TopicPartition(source.Name, partition.Partition))];
             var fetcher = new RecordFetcher(context.Cluster, new FetchSettings());
             foreach (var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(context.Admin.Offsets, partitions))

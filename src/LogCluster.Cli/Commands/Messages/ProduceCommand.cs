@@ -33,7 +33,7 @@ internal static class ProduceCommand
     {
         var layout = RecordLayout.From(context, options);
         var partition = context.Get(options.Partition);
-        var topic = (await context.Cluster.DescribeAsync([context.Get(options.Topic)])).Require(context.Get(options.Topic));
+        var topic = await context.Cluster.RequireTopicAsync(context.Get(options.Topic));
         if (context.Get(options.Delay) is { } delay)
         {
             var time = TimeText.TryParseDuration(delay)
@@ -50,12 +50,7 @@ internal static class ProduceCommand
                 );
         }
 
-        if (partition is { } wanted && topic.Find(wanted) is null)
-            throw new LogctlException($"Topic {topic.Name} has no partition {wanted}; it has {topic.Partitions.Count}.");
-        List<TopicPartition> targets =
-        [
-            .. topic.Places.Select(place => place.Id).Where(id => partition is null || id.Partition == partition),
-        ];
+        var targets = partition is { } wanted ? [topic.RequirePartition(wanted)] : topic.Ids;
         var reachable = await context.Cluster.Leaders.WithoutLostAsync(targets);
         if (reachable.Count == 0)
         {

@@ -66,7 +66,7 @@ internal sealed class SearchCommand
     {
         var (filter, (only, from, to), name) = (FilterOf(context), range.Read(context), context.Get(_topic));
         _print.CheckFormat(context);
-        var topic = (await context.Cluster.DescribeAsync([name])).Require(name);
+        var topic = await context.Cluster.RequireTopicAsync(name);
         var partitions =
             filter.Key is null || only is not null || context.Get(_everywhere)
                 ? [.. await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)])]

@@ -58,7 +58,6 @@ internal static class QuorumDescribeCommand
             return;
         }
 
-        var end = quorum.Partition.CurrentVoters.Find(voter => voter.ReplicaId == quorum.Partition.LeaderId)?.LogEndOffset;
         using var rows = context.Rows(Columns);
         foreach (var (replica, isVoter) in quorum.Replicas)
         {
@@ -73,7 +72,7 @@ internal static class QuorumDescribeCommand
                 quorum.Partition.LeaderEpoch,
                 quorum.Partition.HighWatermark,
                 Known(replica.LogEndOffset),
-                end is null || replica.LogEndOffset < 0 ? null : Math.Max(0, end.Value - replica.LogEndOffset),
+                quorum.LagOf(replica),
                 Known(replica.LastFetchTimestamp),
                 Known(replica.LastCaughtUpTimestamp),
                 quorum.EndpointsOf(replica.ReplicaId)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Messages;
 using LogCluster.Cli.Output;
@@ -156,16 +157,11 @@ internal static class DeadLettersCommand
         var selection = new DeadLetterOptions(command);
         return command.WithChange(common, async context =>
         {
-            var (query, to) = (selection.Read(context, context.Get(topic)), context.Get(target));
-            var open = (await new DeadLetterClient(context.Admin).CountAsync(query, context.Cancellation)).FindAll(count =>
-                count.Count > count.Redriven
-            );
-            if (to is null && open.Find(count => count.Kind.Topic is null) is { } unknown)
-                throw new LogctlException(
-                    $"{unknown.Count} records of {query.Topic} do not name their origin: add --target, or select others with --origin."
-                );
-            foreach (var name in open.Select(count => to ?? count.Kind.Topic!).Distinct(StringComparer.Ordinal))
-                (await context.Cluster.DescribeAsync([name])).Require(name);
+            var query = selection.Read(context, context.Get(topic));
+            var to = context.Get(target);
+            using var redrive = new Redrive(context.Admin, query, to);
+            var plan = await redrive.PlanAsync(context.Cancellation);
+            var action = ExecuteOption.Action(context, execute, "send");
             using (
                 var rows = context.List(
                     "No dead letters are left to send back.",
@@ -177,36 +173,23 @@ internal static class DeadLettersCommand
                     "reason"
                 )
             )
-                open.ForEach(count =>
-                    rows.Write(
-                        count.Kind.Topic,
-                        count.Kind.Group,
-                        count.Count - count.Redriven,
-                        to ?? count.Kind.Topic,
-                        ExecuteOption.Action(context, execute, "send"),
-                        count.Kind.Reason
-                    )
-                );
-            if (open.Count == 0)
+            {
+                foreach (var count in plan.Open)
+                    rows.Write(count.Kind.Topic, count.Kind.Group, count.Waiting, to ?? count.Kind.Topic, action, count.Kind.Reason);
+            }
+
+            if (plan.Open.Count == 0)
                 return;
             if (context.Get(execute))
-                await SendAsync(context, query, to, open.Sum(count => count.Count - count.Redriven));
-            else if (to is null)
-                CommandContext.Errors.WriteLine(
-                    "Every group that reads the origin gets these records again. --target sends them to another topic."
-                );
-            ExecuteOption.Remind(context, execute);
+                CommandContext.Errors.WriteLine($"Sent {await SendAsync(redrive, plan, context.Cancellation)} records.");
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 
-    private static async Task SendAsync(CommandContext context, DeadLetterQuery query, string? target, long total)
+    private static async Task<long> SendAsync(Redrive redrive, RedrivePlan plan, CancellationToken cancellation)
     {
-        using var redrive = new Redrive(context.Admin, query, target);
-        using (var progress = Progress.Start("records sent", total))
-            await redrive.RunAsync(progress.Add, context.Cancellation);
-        CommandContext.Errors.WriteLine($"Sent {redrive.SentCount} records.");
-        if (redrive.GoneCount > 0)
-            throw new LogctlException($"{redrive.GoneCount} dead letters only point to records that their origin no longer has.");
+        using var progress = Progress.Start("records sent", plan.Open.Sum(count => count.Waiting));
+        return await redrive.ApplyAsync(plan, progress.Add, cancellation);
     }
 }
 

@@ -1,11 +1,9 @@
 using System.CommandLine;
-using LogCluster.Admin.Configs;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Groups;
 using LogCluster.Cli.Output;
-using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Queues;
 
@@ -74,19 +72,12 @@ internal static class ExchangesCommand
                     target ?? throw new WrongCommandLineException("logctl exchanges create: name the exchange, or its topic with --for.")
                 );
             string[] bound = [.. (context.Get(bindings) ?? []).Append(target).OfType<string>()];
-            var targets = await RequireTargetsAsync(context, bound);
-            var settings = new Dictionary<string, string>(StringComparer.Ordinal)
-            {
-                [ExchangeClient.TypeKey] = context.Get(type)!,
-                [ExchangeClient.BindingsKey] = string.Join(',', bound),
-            };
-            foreach (var (key, value) in NamedValues.Parse("--config", context.Get(config)))
-                settings[key] = value;
-            await context.Admin.Topics.CreateAsync(
+            var settings = await new ExchangeClient(context.Admin).CreateAsync(
                 exchange,
+                context.Get(type)!,
+                bound,
                 context.Get(partitions),
-                targets.Max(topic => (short?)topic.Partitions.Min(partition => partition.Replicas.Count)),
-                settings
+                NamedValues.Parse("--config", context.Get(config))
             );
             using var rows = context.Rows("exchange", "type", "bindings");
             rows.Write(exchange, settings[ExchangeClient.TypeKey], settings[ExchangeClient.BindingsKey]);
@@ -133,17 +124,17 @@ internal static class ExchangesCommand
                         : await client.FindAsync()
                 )
                 {
-                    var all = (await client.ReportAsync(exchange)).Values;
+                    var status = await client.DescribeAsync(exchange);
                     rows.Write(
                         exchange.Topic.Name,
                         exchange.Type,
-                        all.Sum(one => one.Delayed),
-                        all.Sum(one => one.Prepared - one.InDoubt),
-                        all.Sum(one => one.InDoubt),
-                        all.Sum(one => one.Undelivered),
-                        LagCell.ShowSeconds(all.Max(one => one.LateMs) / 1000.0),
+                        status.Delayed,
+                        status.Prepared,
+                        status.InDoubt,
+                        status.Undelivered,
+                        LagCell.ShowSeconds(status.LateMs / 1000.0),
                         exchange.Bindings,
-                        all.SelectMany(one => one.Obstacles).Distinct(StringComparer.Ordinal).ToList()
+                        status.Obstacles
                     );
                 }
             }));
@@ -161,22 +152,9 @@ internal static class ExchangesCommand
         {
             name,
             bindings,
-        }.WithChange(common, async context =>
-        {
-            var exchange = await new ExchangeClient(context.Admin).RequireAsync(context.Get(name));
-            if (adds)
-                await RequireTargetsAsync(context, context.Get(bindings));
-            else if (context.Get(bindings).Except(exchange.Bindings, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
-                throw new LogctlException(
-                    $"Exchange {exchange.Topic.Name} has no binding {unknown}. It has: {string.Join(' ', exchange.Bindings)}"
-                );
-            var change = new ConfigChange(
-                ExchangeClient.BindingsKey,
-                adds ? ConfigChange.AppendOperation : ConfigChange.SubtractOperation,
-                string.Join(',', context.Get(bindings))
-            );
-            await context.Admin.Configs.ApplyAsync(ResourceName.Topic(exchange.Topic.Name), [change], validateOnly: false);
-        });
+        }.WithChange(common, context =>
+            new ExchangeClient(context.Admin).ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds)
+        );
     }
 
     private static LogctlCommand Pending(CommonOptions common)
@@ -203,22 +181,16 @@ internal static class ExchangesCommand
             if (context.Get(count) < 1)
                 throw new WrongCommandLineException("--count must be at least 1.");
             var client = new ExchangeClient(context.Admin);
-            Show(
-                context,
-                await client.ReportAsync(await client.RequireAsync(context.Get(name)), context.Get(count), context.Get(id) ?? ""),
-                context.Get(count)
-            );
+            var exchange = await client.RequireAsync(context.Get(name));
+            Show(context, (await client.DescribeAsync(exchange, context.Get(count), context.Get(id) ?? "")).Pending);
         });
     }
 
     private static LogctlCommand Cancel(CommonOptions common)
     {
-        const int ShownMax = 100;
-        var (name, id, execute) = (
-            NameArgument(),
-            new Argument<string>("id") { Description = "The id of the message." },
-            ExecuteOption.Create()
-        );
+        var name = NameArgument();
+        var id = new Argument<string>("id") { Description = "The id of the message." };
+        var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "cancel",
             "Cancels the delayed, repeating or prepared messages with an id.",
@@ -230,40 +202,21 @@ internal static class ExchangesCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var client = new ExchangeClient(context.Admin);
-            var exchange = await client.RequireAsync(context.Get(name));
-            var reports = await client.ReportAsync(exchange, ShownMax, context.Get(id));
-            var partitions = reports.Keys.Where(partition => reports[partition].Pending.Count > 0).ToList();
-            if (partitions.Count == 0 || context.Get(id).Length == 0)
-                throw new LogctlException(
-                    $"Exchange {exchange.Topic.Name} has no pending message with the id '{context.Get(id)}'. "
-                        + "One that is due already cannot be cancelled."
-                );
+            var cancellation = new MessageCancellation(context.Admin);
+            var plan = await cancellation.PlanAsync(context.Get(name), context.Get(id));
             if (context.Get(execute))
-                await client.CancelAsync(exchange, context.Get(id), partitions);
-            Show(context, reports, ShownMax);
-            ExecuteOption.Remind(context, execute);
+                await cancellation.ApplyAsync(plan);
+            Show(context, plan.Messages);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
             if (context.Get(execute))
                 CommandContext.Errors.WriteLine("Cancelled.");
         });
     }
 
-    private static void Show(CommandContext context, SortedDictionary<int, ExchangeReport> reports, int count)
+    private static void Show(CommandContext context, IEnumerable<PendingMessage> messages)
     {
         using var rows = context.List("No pending messages.", "due", "state", "id", "key", "partition", "offset");
-        foreach (
-            var (partition, message) in reports
-                .SelectMany(report => report.Value.Pending, (report, message) => (report.Key, message))
-                .OrderBy(one => one.message.DueMs)
-                .Take(count)
-        )
-            rows.Write(TimeText.ToIso(message.DueMs), message.State, message.Id, message.Key, partition, message.Offset);
-    }
-
-    /// <summary>A node accepts a target that does not exist yet, but here it is more likely a typo.</summary>
-    private static async Task<List<TopicInfo>> RequireTargetsAsync(CommandContext context, string[] bindings)
-    {
-        var names = bindings.SelectMany(list => list.Split(','), (_, binding) => binding.Split(':')[0]).ToList();
-        return names.ConvertAll((await context.Cluster.DescribeAsync(names)).Require);
+        foreach (var message in messages)
+            rows.Write(TimeText.ToIso(message.DueMs), message.State, message.Id, message.Key, message.Partition, message.Offset);
     }
 }

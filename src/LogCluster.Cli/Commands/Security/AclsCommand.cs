@@ -85,16 +85,7 @@ internal static class AclsCommand
             words.Target,
             words.Host,
             words.Deny,
-        }.WithChange(common, async context =>
-        {
-            var acls = words.Read(context);
-            var deleted = await context.Admin.Acls.DeleteAsync(acls.Select(AclFilter.Exactly));
-            if (deleted.Count > 0)
-                Show(context, deleted);
-            // Otherwise an operator would take a permission for revoked that another ACL still gives.
-            if (acls.Except(deleted).FirstOrDefault() is { } missing)
-                throw new LogctlException($"There is no ACL '{missing}'. See: logctl acls list");
-        });
+        }.WithChange(common, context => context.Admin.Acls.DeleteExactlyAsync(words.Read(context), deleted => Show(context, deleted)));
     }
 
     private static LogctlCommand Check(CommonOptions common)

@@ -57,8 +57,6 @@ internal static class QuotasCommand
 
     private static QuotaEntity ParseEntity(string[] words)
     {
-        if (Array.Exists(words, word => word.StartsWith("user/User:", StringComparison.Ordinal)))
-            throw new WrongCommandLineException("Write user/NAME: only ACLs put User: before a name.");
         var entity = QuotaEntity.Of(
             words.Select(word => word.Split('/', 2) is [var type, { Length: > 0 } name] ? (type, name == "*" ? null : name) : ("", null))
         );

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Core.Security;
@@ -56,16 +57,15 @@ internal static class TenantsCommand
                 throw new WrongCommandLineException(
                     "The name of a tenant has only letters, digits and hyphens, so that no prefix contains another."
                 );
-            if ((await context.Admin.Users.ListAsync()).Contains(tenant))
-                throw new LogctlException($"User {tenant} exists.");
-            await UsersCommand.RefuseTokenOwnerAsync(context, tenant);
+            var creation = new UserChange(context.Admin, tenant);
+            var plan = await creation.PlanAsync(UserAction.Create);
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
             var password = source.Read(context);
             // The password comes last: the tenant never logs in without limits, and the command can be repeated after a failure.
             await context.Admin.Acls.AddAsync(AclsOf(tenant));
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
-            await context.Admin.Users.SetPasswordAsync(tenant, password);
+            await creation.ApplyAsync(plan, password);
             using var rows = context.Rows("tenant", "prefix", "password");
             rows.Write(tenant, PrefixOf(tenant), context.Get(source.Generated) ? password : null);
         });

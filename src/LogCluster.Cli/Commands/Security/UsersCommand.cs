@@ -1,6 +1,6 @@
 using System.CommandLine;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Security;
 
@@ -16,13 +16,6 @@ internal static class UsersCommand
             UsersApplyCommand.Create(common),
             Delete(common),
         };
-
-    /// <summary>The token of an earlier user of this name would log in as the new one.</summary>
-    public static async Task RefuseTokenOwnerAsync(CommandContext context, string user)
-    {
-        if (await context.Admin.Users.OwnsTokensAsync(user))
-            throw new LogctlException($"The name {user} still owns delegation tokens. Expire them first, or choose another name.");
-    }
 
     private static LogctlCommand List(CommonOptions common) =>
         new LogctlCommand("list", "Lists the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
@@ -44,14 +37,10 @@ internal static class UsersCommand
         }.WithChange(common, async context =>
         {
             var user = context.Get(name);
-            if ((await context.Admin.Users.ListAsync()).Contains(user) == isNew)
-                throw isNew ? new LogctlException($"User {user} exists. See: logctl users password --help") : Unknown(user);
-            if (isNew && user.StartsWith("User:", StringComparison.Ordinal))
-                throw new WrongCommandLineException("Write the name alone: only ACLs put User: before it.");
-            if (isNew)
-                await RefuseTokenOwnerAsync(context, user);
+            var change = new UserChange(context.Admin, user);
+            var plan = await change.PlanAsync(isNew ? UserAction.Create : UserAction.ChangePassword);
             var password = source.Read(context);
-            await context.Admin.Users.SetPasswordAsync(user, password);
+            await change.ApplyAsync(plan, password);
             using var rows = context.Rows("user", "action", "password");
             rows.Write(user, isNew ? "created" : "changed", context.Get(source.Generated) ? password : null);
         });
@@ -71,17 +60,15 @@ internal static class UsersCommand
         }.WithChange(common, async context =>
         {
             var user = context.Get(name);
-            if (!(await context.Admin.Users.ListAsync()).Contains(user))
-                throw Unknown(user);
+            var change = new UserChange(context.Admin, user);
+            var plan = await change.PlanAsync(UserAction.Delete);
             if (context.Get(execute))
-                await context.Admin.Users.DeleteAsync(user);
+                await change.ApplyAsync(plan);
             using (var rows = context.Rows("user", "action"))
                 rows.Write(user, context.Get(execute) ? "deleted" : "would be deleted");
-            ExecuteOption.Remind(context, execute);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
 
     private static Argument<string> NameArgument() => new("user") { Description = "The name with which it logs in." };
-
-    private static LogctlException Unknown(string user) => new($"There is no user {user}. See: logctl users list");
 }

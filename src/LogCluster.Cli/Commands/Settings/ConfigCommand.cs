@@ -152,7 +152,7 @@ internal static class ConfigAlterCommand
             var wanted = changes.Read(context);
             if (wanted.Count == 0)
                 throw new WrongCommandLineException("Specify a change: --set, --unset, --append or --subtract.");
-            await context.Admin.Configs.ApplyAsync(name, wanted, context.Get(validate));
+            await ConfigChangeOptions.ApplyAsync(context, name, wanted, context.Get(validate));
         });
     }
 }

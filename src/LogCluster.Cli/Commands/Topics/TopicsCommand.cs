@@ -26,6 +26,15 @@ internal static class TopicsCommand
             TopicsTrimCommand.Create(common),
             TopicsDeleteCommand.Create(common),
         };
+
+    /// <summary>Shows each success as a row, and each failure on stderr. Returns the exit code.</summary>
+    public static int Show(List<TopicOutcome> outcomes, Action<TopicOutcome> writeRow)
+    {
+        outcomes.FindAll(topic => topic.Failure is null).ForEach(writeRow);
+        var failures = outcomes.Select(topic => topic.Failure).OfType<string>().ToList();
+        failures.ForEach(CommandContext.Errors.WriteLine);
+        return failures.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+    }
 }
 
 /// <summary><c>logctl topics list</c>: one row for each topic.</summary>
@@ -64,19 +73,15 @@ internal static class TopicsListCommand
                     topic.Name,
                     topic.Partitions.Count,
                     topic.Partitions.Count == 0 ? 0 : topic.Partitions.Max(partition => partition.Replicas.Count),
-                    Count(topic, partition => partition.InSyncWithout(silent) < partition.Replicas.Count, Tone.Warning),
-                    Count(topic, partition => partition.IsOfflineWithout(silent), Tone.Bad),
+                    Tinted(topic.CountUnderReplicated(silent), Tone.Warning),
+                    Tinted(topic.CountOffline(silent), Tone.Bad),
                     topic.Id.ToString()
                 );
             }
         });
     }
 
-    private static Shown Count(TopicInfo topic, Func<PartitionInfo, bool> isCounted, Tone tone)
-    {
-        var count = topic.Partitions.Count(isCounted);
-        return new Shown(count, Tone: count > 0 ? tone : Tone.Plain);
-    }
+    private static Shown Tinted(int count, Tone tone) => new(count, Tone: count > 0 ? tone : Tone.Plain);
 }
 
 /// <summary><c>logctl topics describe</c>: one row for each partition, with the offsets of its log.</summary>

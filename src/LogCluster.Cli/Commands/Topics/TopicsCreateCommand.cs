@@ -1,19 +1,15 @@
 using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Configs;
-using LogCluster.Admin.Connections;
+using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Topics;
 
 /// <summary><c>logctl topics create</c>: shows the new topics with the cluster's defaults.</summary>
 internal static class TopicsCreateCommand
 {
-    /// <summary>Leaves the number of partitions or replicas to the cluster.</summary>
-    public const short BrokerDefault = -1;
-
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
@@ -53,63 +49,17 @@ internal static class TopicsCreateCommand
                 throw new WrongCommandLineException(
                     "--assignment determines the partitions and replicas: omit --partitions and --replicas."
                 );
-            var settings = NamedValues.Parse("--config", context.Get(configs));
-            var request = new CreateTopicsRequest
-            {
-                TimeoutMs = context.Cluster.TimeoutMs,
-                ValidateOnly = context.Get(validate),
-                Topics =
-                [
-                    .. context
-                        .Get(names)
-                        .Select(name => new CreateTopicsRequest.CreatableTopic
-                        {
-                            Name = name,
-                            NumPartitions = assigned is null ? context.Get(partitions) ?? BrokerDefault : BrokerDefault,
-                            ReplicationFactor = assigned is null ? context.Get(replicas) ?? BrokerDefault : BrokerDefault,
-                            Assignments =
-                            [
-                                .. (assigned ?? []).Select(
-                                    (brokers, index) =>
-                                        new CreateTopicsRequest.CreatableReplicaAssignment { PartitionIndex = index, BrokerIds = brokers }
-                                ),
-                            ],
-                            Configs =
-                            [
-                                .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
-                                {
-                                    Name = setting.Key,
-                                    Value = setting.Value,
-                                }),
-                            ],
-                        }),
-                ],
-            };
-            var controller = await context.Cluster.ControllerAsync();
-            using var response = await controller.SendAsync(request);
-            return Show(context, response.Body, context.Get(ifAbsent));
+            var layout = new TopicLayout(
+                context.Get(partitions),
+                context.Get(replicas),
+                NamedValues.Parse("--config", context.Get(configs)),
+                assigned
+            );
+            var outcomes = await context.Admin.Topics.CreateAsync(context.Get(names), layout, context.Get(validate));
+            outcomes.RemoveAll(topic => topic.Error == ErrorCode.TopicAlreadyExists && context.Get(ifAbsent));
+            using var rows = context.Rows("topic", "partitions", "replicas", "id");
+            return TopicsCommand.Show(outcomes, topic => rows.Write(topic.Name, topic.Partitions, topic.Replicas, $"{topic.Id}"));
         });
-    }
-
-    private static int Show(CommandContext context, CreateTopicsResponse response, bool mayExist)
-    {
-        var exitCode = ExitCode.Done;
-        using var rows = context.Rows("topic", "partitions", "replicas", "id");
-        foreach (var topic in response.Topics)
-        {
-            if (topic.ErrorCode == ErrorCode.TopicAlreadyExists && mayExist)
-                continue;
-            if (topic.ErrorCode != ErrorCode.None)
-            {
-                CommandContext.Errors.WriteLine($"Topic {topic.Name}: {topic.ErrorCode.Describe(topic.ErrorMessage)}.");
-                exitCode = ExitCode.Failed;
-                continue;
-            }
-
-            rows.Write(topic.Name, topic.NumPartitions, (int)topic.ReplicationFactor, topic.TopicId.ToString());
-        }
-
-        return exitCode;
     }
 }
 
@@ -166,7 +116,7 @@ internal static class TopicsAlterCommand
                 }
 
                 if (configs.Count > 0)
-                    await context.Admin.Configs.ApplyAsync(ResourceName.Topic(name), configs, context.Get(validate));
+                    await ConfigChangeOptions.ApplyAsync(context, ResourceName.Topic(name), configs, context.Get(validate));
             }
         });
     }

@@ -2,9 +2,8 @@ using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin;
 using LogCluster.Admin.Configs;
-using LogCluster.Admin.Topics;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Topics;
 
@@ -40,48 +39,25 @@ internal static class TopicsTrimCommand
         {
             var position = TypedPosition.Parse("--to", context.Get(to)!);
             var partitions = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
-            var starts = await context.Admin.Offsets.FindAsync(partitions, OffsetClient.Earliest);
-            // Records may arrive meanwhile, so the ends are read last.
-            var targets = await position.ResolveAsync(context.Admin.Offsets, partitions);
-            var ends = await context.Admin.Offsets.FindAsync(partitions, OffsetClient.Latest);
-            foreach (var (partition, target) in targets)
-            {
-                if (target > ends[partition].Offset)
-                    throw new LogctlException($"Offset {target} is outside of {partition}, whose log ends at {ends[partition].Offset}.");
-            }
-
-            // A log start offset never moves back.
-            var trimmed = new SortedDictionary<TopicPartition, long>(
-                targets.Where(entry => entry.Value > starts[entry.Key].Offset).ToDictionary()
-            );
-            var failed = context.Get(execute) ? await context.Admin.Topics.TrimAsync(trimmed) : [];
+            var trim = new TopicTrim(context.Admin);
+            var plan = await trim.PlanAsync(partitions, position);
+            var result = context.Get(execute) ? await trim.ApplyAsync(plan) : null;
             using (var rows = context.Rows("topic", "partition", "logStartOffset", "newStartOffset", "records", "action"))
             {
-                foreach (var partition in partitions)
+                foreach (var (id, start, target, _, _) in plan.Partitions)
                 {
-                    var start = starts[partition].Offset;
-                    var target = trimmed.GetValueOrDefault(partition, start);
-                    rows.Write(
-                        partition.Topic,
-                        partition.Partition,
-                        start,
-                        target,
-                        target - start,
-                        target == start
-                            ? "nothing to delete"
-                            : failed.GetValueOrDefault(partition) ?? ExecuteOption.Action(context, execute, "delete")
-                    );
+                    var action = result?.Failed.GetValueOrDefault(id) ?? ExecuteOption.Action(context, execute, "delete");
+                    rows.Write(id.Topic, id.Partition, start, target, target - start, target == start ? "nothing to delete" : action);
                 }
             }
 
-            ExecuteOption.Remind(context, execute);
-            if (context.Get(execute) && trimmed.Count > failed.Count)
+            ExecuteOption.Remind(context, execute, plan.Warnings);
+            if (result?.Failed.Count < plan.Moves.Count)
                 CommandContext.Errors.WriteLine(
                     "The files of whole segments are deleted within "
-                        + $"{Units.Duration(await DelaySecondsAsync(context.Admin, trimmed.Keys.First()))}."
+                        + $"{Units.Duration(await DelaySecondsAsync(context.Admin, plan.Moves[0].Partition))}."
                 );
-            if (failed.Count > 0)
-                throw new LogctlException($"{failed.Count} of {trimmed.Count} partitions were not trimmed.");
+            result?.RequireComplete();
         });
     }
 

@@ -1,5 +1,5 @@
 using System.CommandLine;
-using LogCluster.Admin.Transactions;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
@@ -58,30 +58,34 @@ internal static class TransactionsAbortCommand
                 );
             else
                 await AbortAsync(context, context.Get(ids), execute);
-            ExecuteOption.Remind(context, execute);
         });
     }
 
     private static async Task AbortAsync(CommandContext context, string[] ids, Option<bool> execute)
     {
-        var transactions = new List<TransactionInfo>();
+        var abort = new TransactionAbort(context.Admin);
+        var plans = new List<AbortPlan>();
         foreach (var id in ids)
-            transactions.Add(await context.Admin.Transactions.DescribeAsync(id));
-        if (transactions.Find(transaction => transaction.State != TransactionInfo.Ongoing) is { } ended)
-            throw new LogctlException($"Transaction {ended.Id} is not open: its state is {ended.State}.");
-        using var rows = context.Rows("transactionalId", "openSeconds|open", "partitions", "producerId", "action");
-        foreach (var transaction in transactions)
+            plans.Add(await abort.PlanAsync(id));
+        using (var rows = context.Rows("transactionalId", "openSeconds|open", "partitions", "producerId", "action"))
         {
-            if (context.Get(execute))
-                await context.Admin.Transactions.AbortAsync(transaction);
-            rows.Write(
-                transaction.Id,
-                TransactionsCommand.ShowAge(transaction),
-                transaction.Partitions.Select(partition => partition.ToString()).ToList(),
-                transaction.ProducerId,
-                ExecuteOption.Action(context, execute, "abort")
-            );
+            foreach (var plan in plans)
+            {
+                if (context.Get(execute))
+                    await abort.ApplyAsync(plan);
+                var open = plan.Transaction;
+                var partitions = open.Partitions.Select(partition => $"{partition}").ToList();
+                rows.Write(
+                    open.Id,
+                    TransactionsCommand.ShowAge(open),
+                    partitions,
+                    open.ProducerId,
+                    ExecuteOption.Action(context, execute, "abort")
+                );
+            }
         }
+
+        ExecuteOption.Remind(context, execute, plans.SelectMany(plan => plan.Warnings));
     }
 
     private static async Task AbortHangingAsync(
@@ -92,39 +96,19 @@ internal static class TransactionsAbortCommand
         Option<bool> execute
     )
     {
-        await FindHangingAsync();
-        await Task.Delay(HangingTransactions.Confirmation);
-        var hanging = await FindHangingAsync();
-        using var rows = context.Rows("topic", "partition", "startOffset", "producerId", "action");
-        foreach (var transaction in hanging)
+        var hanging = await context.Admin.OpenTransactions.PlanAbortAsync(partitions, startOffset, producerId);
+        var action = ExecuteOption.Action(context, execute, "abort");
+        using (var rows = context.Rows("topic", "partition", "startOffset", "producerId", "action"))
         {
-            if (context.Get(execute))
-                await context.Admin.OpenTransactions.AbortAsync(transaction);
-            rows.Write(
-                transaction.Partition.Topic,
-                transaction.Partition.Partition,
-                transaction.StartOffset,
-                transaction.ProducerId,
-                ExecuteOption.Action(context, execute, "abort")
-            );
+            foreach (var open in hanging)
+            {
+                if (context.Get(execute))
+                    await context.Admin.OpenTransactions.AbortAsync(open);
+                rows.Write(open.Partition.Topic, open.Partition.Partition, open.StartOffset, open.ProducerId, action);
+            }
         }
 
-        async Task<List<OpenTransaction>> FindHangingAsync()
-        {
-            var open = await context.Admin.OpenTransactions.FindAsync(partitions);
-            var named = open.FindAll(transaction =>
-                (startOffset ?? transaction.StartOffset) == transaction.StartOffset
-                && (producerId ?? transaction.ProducerId) == transaction.ProducerId
-            );
-            if (named.Count == 0)
-                throw new LogctlException($"No such transaction is open in {string.Join(", ", partitions)}.");
-            // Its other partitions could still be committed.
-            return named.Find(transaction => transaction.TransactionalId is not null) is { } known
-                ? throw new LogctlException(
-                    $"The coordinator can end this transaction in all its partitions: logctl txn abort {known.TransactionalId}"
-                )
-                : named;
-        }
+        ExecuteOption.Remind(context, execute);
     }
 }
 

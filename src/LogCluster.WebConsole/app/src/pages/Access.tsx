@@ -4,6 +4,7 @@ import { Table } from "../parts/Table";
 import { Change, Opener } from "../parts/dialogs";
 import { Field, type Fields, Filter, Select, useMatcher } from "../parts/inputs";
 import { Badge, Card, Live, Notice, Page } from "../parts/layout";
+import { Planned } from "../parts/plans";
 
 type Acl = Schemas["Acl"];
 
@@ -44,9 +45,13 @@ function Users() {
     <>
       <SetPassword label="Set password" user={name} />
       <Opener label="Delete" title={`Delete ${name}`} kind="danger">
-        <Change verb="Delete user" confirm={name} send={() => api.DELETE("/api/users", { params: { query: { name } } })}>
-          <Notice tone="warn">The user can no longer log in. Its open connections and its ACLs stay.</Notice>
-        </Change>
+        <Planned
+          verb="Delete user"
+          confirm={name}
+          inputs={[name]}
+          plan={(signal) => api.GET("/api/users/deletion", { params: { query: { name } }, signal })}
+          apply={() => api.DELETE("/api/users", { params: { query: { name } } })}
+        />
       </Opener>
     </>
   );
@@ -72,18 +77,12 @@ function Users() {
 }
 
 function SetPassword({ label, user }: { label: string; user?: string }) {
+  const params = { query: { isNew: user === undefined } };
   return (
     <Opener label={label}>
-      <Change verb="Save" send={(field) => api.POST("/api/users", { body: { user: field("user"), password: field("password") } })}>
+      <Change verb="Save" send={(field) => api.POST("/api/users", { params, body: { user: field("user"), password: field("password") } })}>
         <Field label="Name" name="user" defaultValue={user} readOnly={user !== undefined} required />
-        <Field
-          label="Password"
-          name="password"
-          type="password"
-          autoComplete="new-password"
-          required
-          hint="If the user exists, this replaces its password."
-        />
+        <Field label="Password" name="password" type="password" autoComplete="new-password" required />
       </Change>
     </Opener>
   );

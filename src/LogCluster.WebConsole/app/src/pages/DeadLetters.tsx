@@ -1,22 +1,21 @@
+import { useState } from "react";
 import { Link } from "wouter";
 import { groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
 import { type Column, Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field, Select } from "../parts/inputs";
 import { Live, Loaded, Page } from "../parts/layout";
+import { Planned } from "../parts/plans";
 
 type Row = Schemas["DeadLetterRow"];
 type Selection = { origin?: string; group?: string; reason?: string };
 
-const useCounts = (topic: string, query: Selection) =>
-  useOnce(["dead letters", topic, query], (signal) => api.GET("/api/dead-letters/{topic}", { params: { path: { topic }, query }, signal }));
-
 const columns: Column<Row>[] = [
   ["Reason", (row) => <b>{visible(row.reason ?? "Unknown")}</b>, "prose"],
-  ["Waiting", (row) => asCount(row.count - row.redriven), "number"],
+  ["Waiting", (row) => asCount(row.waiting), "number"],
   ["Origin", (row) => row.origin && <Link href={topicPath(row.origin)}>{visible(row.origin)}</Link>],
   ["Group", (row) => row.group && <Link href={groupPath(row.group)}>{visible(row.group)}</Link>],
 ];
@@ -56,8 +55,11 @@ export function DeadLetters() {
 }
 
 function Reasons({ topic }: { topic: string }) {
+  const counts = useOnce(["dead letters", topic], (signal) =>
+    api.GET("/api/dead-letters/{topic}", { params: { path: { topic } }, signal }),
+  );
   return (
-    <Loaded query={useCounts(topic, {})}>
+    <Loaded query={counts}>
       {(rows) => (
         <Table
           label="Dead letters"
@@ -71,7 +73,7 @@ function Reasons({ topic }: { topic: string }) {
             [
               "Redrive",
               (row) =>
-                row.count > row.redriven && (
+                row.waiting > 0 && (
                   <Opener label="Redrive">
                     <Redrive
                       topic={topic}
@@ -88,27 +90,25 @@ function Reasons({ topic }: { topic: string }) {
   );
 }
 
-/** It counts again, because a reason also selects longer ones that contain it. */
+/** The plan counts again, because a reason also selects longer ones that contain it. */
 function Redrive({ topic, selection }: { topic: string; selection: Selection }) {
-  const counts = useCounts(topic, selection);
+  const [target, setTarget] = useState("");
+  const params = { path: { topic }, query: { ...selection, target: target || undefined } };
   return (
-    <Change
+    <Planned
       verb="Send back"
-      isReady={counts.isSuccess}
-      send={(field) =>
-        api.POST("/api/dead-letters/{topic}/redrive", {
-          params: { path: { topic }, query: { ...selection, target: field("target") || undefined } },
-        })
-      }
+      inputs={[params]}
+      plan={(signal) => api.GET("/api/dead-letters/{topic}/redrive", { params, signal })}
+      apply={() => api.POST("/api/dead-letters/{topic}/redrive", { params })}
+      show={({ deadLetters }) => <Table label="Preview" rows={deadLetters ?? []} columns={columns} />}
     >
-      <Loaded query={counts}>{(rows) => <Table label="Preview" rows={rows} columns={columns} />}</Loaded>
       <Field
         label="Send to"
-        name="target"
         placeholder={selection.origin}
-        required={!selection.origin}
-        hint="Each record is sent once. Every group that reads this topic gets it."
+        value={target}
+        onChange={(event) => setTarget(event.target.value)}
+        hint="Each record is sent once."
       />
-    </Change>
+    </Planned>
   );
 }

@@ -5,17 +5,16 @@ import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
 import { Produce } from "./Produce";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Filter, useMatcher } from "../parts/inputs";
 import { Badge, Card, Figures, Live, Notice, Page } from "../parts/layout";
-
-export const useExchanges = () => useLive(["exchanges"], () => api.GET("/api/exchanges"));
+import { Planned } from "../parts/plans";
 
 export function Exchanges() {
   const matches = useMatcher();
   return (
     <Page title="Exchanges" actions={<Filter label="Search exchanges" />}>
-      <Live query={useExchanges()}>
+      <Live query={useLive(["exchanges"], () => api.GET("/api/exchanges"))}>
         {(exchanges) =>
           exchanges.length === 0 ? (
             <p className="card empty">
@@ -78,25 +77,26 @@ export function Exchange({ name }: { name: string }) {
       }
     >
       <Live query={query}>
-        {(details) => (
+        {({ exchange, status }) => (
           <>
-            {details.obstacles.map((obstacle) => (
+            {status.obstacles.map((obstacle) => (
               <Notice key={obstacle} tone="bad">
                 Messages wait: {obstacle}.
               </Notice>
             ))}
             <Figures
               of={{
-                Delayed: asCount(details.delayed),
-                Prepared: asCount(details.prepared),
-                "Due, not delivered": asCount(details.undelivered),
+                Delayed: asCount(status.delayed),
+                Prepared: asCount(status.prepared),
+                "In doubt": asCount(status.inDoubt),
+                "Due, not delivered": asCount(status.undelivered),
               }}
             />
-            <Routes exchange={details.exchange} />
+            <Routes exchange={exchange} />
             <Card title="Next pending messages" actions={<Filter label="Find an exact id" />}>
               <Table
                 label="Pending messages"
-                rows={details.pending}
+                rows={status.pending}
                 empty="No pending messages."
                 keyOf={(row) => `${row.partition}:${row.offset}`}
                 columns={[
@@ -117,15 +117,16 @@ export function Exchange({ name }: { name: string }) {
 }
 
 function Cancel({ name, id }: { name: string; id: string }) {
+  const params = { path: { name }, query: { id } };
   return (
     <Opener label="Cancel" title={`Cancel ${id}`} kind="danger">
-      <Change
+      <Planned
         verb="Cancel message"
         confirm={name}
-        send={() => api.DELETE("/api/exchanges/{name}/pending", { params: { path: { name }, query: { id } } })}
-      >
-        <Notice tone="warn">No pending message with this id will be delivered. You cannot undo it.</Notice>
-      </Change>
+        inputs={[params]}
+        plan={(signal) => api.GET("/api/exchanges/{name}/cancellation", { params, signal })}
+        apply={() => api.DELETE("/api/exchanges/{name}/pending", { params })}
+      />
     </Opener>
   );
 }

@@ -7,7 +7,6 @@ import { Table } from "../parts/Table";
 import { Filter, useMatcher } from "../parts/inputs";
 import { Badge, Live, Page, type Tone } from "../parts/layout";
 
-export const useGroups = () => useLive(["groups"], () => api.GET("/api/groups"));
 export const toneOf = ({ isProblem, condition }: Schemas["GroupRow"]): Tone =>
   condition === "Held" ? "warn" : isProblem ? "bad" : condition === "Healthy" ? "good" : "plain";
 export const kindOf = (group: Schemas["GroupRow"]) => (group.type === "share" ? "queue" : group.type);
@@ -24,7 +23,7 @@ export function Groups() {
 
 export function GroupList({ topic }: { topic?: string }) {
   const matches = useMatcher();
-  const query = useGroups();
+  const query = useLive(["groups"], () => api.GET("/api/groups"));
   return (
     <>
       <div className="toolbar">

@@ -1,19 +1,10 @@
 import { useState } from "react";
-import { type Schemas, api, useLive, useOnce } from "../api";
-import { asDuration, plural, sumOf } from "../format";
+import { type Schemas, api, useLive } from "../api";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Field, Filter, useMatcher } from "../parts/inputs";
-import { Badge, Live, Notice } from "../parts/layout";
-import { distanceOf } from "../parts/moves";
-
-const keysThatDelete = ["retention.ms", "retention.bytes", "cleanup.policy"];
-
-export function useTrimPlan(topic: string, to: string) {
-  return useOnce(["trim", topic, to], (signal) =>
-    api.GET("/api/topics/{topic}/trim", { params: { path: { topic }, query: { to } }, signal }),
-  );
-}
+import { Badge, Live } from "../parts/layout";
+import { Planned } from "../parts/plans";
 
 export function Settings({ topic }: { topic: string }) {
   const matches = useMatcher();
@@ -65,26 +56,20 @@ const meaningOf = (row: Schemas["ConfigRow"]) => row.meaning?.replace(/<\/?[a-z]
 
 function Edit({ topic, row }: { topic: string; row: Schemas["ConfigRow"] }) {
   const [value, setValue] = useState(row.value ?? "");
-  const deletes = keysThatDelete.includes(row.key) && value !== "-1";
+  const path = { topic };
+  const edit = { key: row.key, value: value || null };
   return (
-    <Change
+    <Planned
       verb="Save"
-      confirm={deletes ? topic : undefined}
-      send={() => api.POST("/api/topics/{topic}/config", { params: { path: { topic } }, body: { key: row.key, value: value || null } })}
+      confirmIfWarned={topic}
+      inputs={[topic, edit]}
+      plan={(signal) =>
+        api.GET("/api/topics/{topic}/config/change", { params: { path, query: { ...edit, value: value || undefined } }, signal })
+      }
+      apply={() => api.POST("/api/topics/{topic}/config", { params: { path }, body: edit })}
     >
       <p className="muted">{meaningOf(row)}</p>
       <Field label="Value" value={value} onChange={(event) => setValue(event.target.value)} hint="Leave it empty for the default." />
-      {deletes && (
-        <Notice tone="warn">
-          This setting can delete records.{" "}
-          {row.key === "retention.ms" && /^\d{1,12}$/.test(value) && <Expiring topic={topic} ms={Number(value)} />}
-        </Notice>
-      )}
-    </Change>
+    </Planned>
   );
-}
-
-function Expiring({ topic, ms }: { topic: string; ms: number }) {
-  const moves = useTrimPlan(topic, `${ms}ms`).data;
-  return moves && `Older than ${asDuration(ms / 1000)} now: ${plural(sumOf(moves, distanceOf), "record")}.`;
 }

@@ -2,22 +2,18 @@ import { useState } from "react";
 import { Link } from "wouter";
 import { setParameters, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
-import { asCount, asSize, plural, sumOf } from "../format";
-import { useExchanges } from "./Exchanges";
-import { GroupList, useGroups } from "./Groups";
+import { asCount, asSize, sumOf } from "../format";
+import { GroupList } from "./Groups";
 import { Messages } from "./Messages";
 import { Produce } from "./Produce";
-import { Settings, useTrimPlan } from "./Settings";
+import { Settings } from "./Settings";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Toggles } from "../parts/inputs";
-import { Badge, Figures, Live, Loaded, Notice, Page, Share } from "../parts/layout";
-import { Moves, PositionField, distanceOf } from "../parts/moves";
+import { Badge, Figures, Live, Page, Share } from "../parts/layout";
+import { Planned, PositionField, showMoves } from "../parts/plans";
 
 type Props = { topic: string; details: Schemas["TopicDetails"] };
-
-const recordsOf = ({ startOffset, endOffset }: Schemas["PartitionRow"]) =>
-  startOffset === null || endOffset === null ? null : endOffset - startOffset;
 
 export function Topic({ topic }: { topic: string }) {
   const tab = useParameter("tab", "messages");
@@ -39,12 +35,12 @@ export function Topic({ topic }: { topic: string }) {
   return (
     <Page title={topic} parent="Topics" actions={actions}>
       <Live query={query}>
-        {({ partitions }) => (
+        {({ partitions, records, bytes }) => (
           <>
             <Figures
               of={{
-                Records: asCount(sumOf(partitions, recordsOf)),
-                Size: asSize(partitions.some((one) => one.bytes === null) ? null : sumOf(partitions, (one) => one.bytes)),
+                Records: asCount(records),
+                Size: asSize(bytes),
                 Partitions: partitions.length,
                 Replicas: partitions[0]?.replicas.length,
               }}
@@ -69,8 +65,8 @@ export function Topic({ topic }: { topic: string }) {
 }
 
 function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
-  const total = sumOf(partitions, recordsOf) || 1;
-  const shareOf = (row: Schemas["PartitionRow"]) => (recordsOf(row) ?? 0) / total;
+  const total = sumOf(partitions, (row) => row.records) || 1;
+  const shareOf = (row: Schemas["PartitionRow"]) => (row.records ?? 0) / total;
   return (
     <Table
       label="Partitions"
@@ -106,54 +102,30 @@ function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
 function Trim({ topic, details }: Props) {
   const [id] = useState(details.id);
   const [to, setTo] = useState("latest");
-  const plan = useTrimPlan(topic, to);
   return (
-    <Change
+    <Planned
       verb="Delete records"
       confirm={topic}
-      isReady={Boolean(plan.data?.length)}
-      send={() => api.POST("/api/topics/{topic}/trim", { params: { path: { topic }, query: { id } }, body: { moves: plan.data! } })}
+      inputs={[topic, to]}
+      plan={(signal) => api.GET("/api/topics/{topic}/trim", { params: { path: { topic }, query: { to } }, signal })}
+      apply={({ moves }) => api.POST("/api/topics/{topic}/trim", { params: { path: { topic }, query: { id } }, body: { moves } })}
+      show={showMoves}
     >
       <PositionField label="Delete everything before" value={to} onChange={setTo} />
-      <Loaded query={plan}>
-        {(moves) => (
-          <>
-            <Moves moves={moves} />
-            <Notice tone="warn">This deletes up to {plural(sumOf(moves, distanceOf), "record")}. You cannot undo it.</Notice>
-          </>
-        )}
-      </Loaded>
-    </Change>
+    </Planned>
   );
 }
 
 function Delete({ topic, details }: Props) {
   const [id] = useState(details.id);
-  const readers = useGroups().data?.data?.filter((group) => group.topics.includes(topic));
-  const exchanges = useExchanges().data?.data?.filter((one) =>
-    [one.name, ...one.bindings, ...one.sideTopics].some((name) => name.split(":")[0] === topic),
-  );
   return (
-    <Change
+    <Planned
       verb="Delete topic"
       confirm={topic}
       next="/topics"
-      send={() => api.DELETE("/api/topics/{topic}", { params: { path: { topic }, query: { id } } })}
-    >
-      <Notice tone="warn">
-        <p>
-          This deletes up to {plural(sumOf(details.partitions, recordsOf), "record")} in {plural(details.partitions.length, "partition")}.
-          You cannot undo it.
-        </p>
-        {details.partitions.some((one) => one.endOffset === null) && <p>Some partitions do not respond, so there may be more.</p>}
-        {topic.startsWith("__") && <p>This is an internal topic: groups or transactions lose their state.</p>}
-        {readers?.map((group) => (
-          <p key={group.name}>Group {group.name} loses its offsets here.</p>
-        ))}
-        {exchanges?.map((one) => (
-          <p key={one.name}>Exchange {one.name} may still have messages to deliver.</p>
-        ))}
-      </Notice>
-    </Change>
+      inputs={[topic]}
+      plan={(signal) => api.GET("/api/topics/{topic}/deletion", { params: { path: { topic } }, signal })}
+      apply={() => api.DELETE("/api/topics/{topic}", { params: { path: { topic }, query: { id } } })}
+    />
   );
 }

@@ -2,9 +2,10 @@ import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
 import { asDuration, asWords } from "../format";
 import { Table } from "../parts/Table";
-import { Change, Opener } from "../parts/dialogs";
+import { Opener } from "../parts/dialogs";
 import { Filter, useMatcher } from "../parts/inputs";
-import { Badge, Live, Notice, Page } from "../parts/layout";
+import { Badge, Live, Page } from "../parts/layout";
+import { Planned } from "../parts/plans";
 
 export function Transactions() {
   const matches = useMatcher();
@@ -38,14 +39,17 @@ export function Transactions() {
   );
 }
 
-function Abort({ id, startedMs, partitions }: Schemas["TransactionRow"]) {
+function Abort({ id, startedMs }: Schemas["TransactionRow"]) {
+  const params = { query: { id, startedMs } };
   return (
     <Opener label="Abort" title={`Abort ${id}`} kind="danger">
-      <Change verb="Abort" confirm={id} send={() => api.DELETE("/api/transactions", { params: { query: { id, startedMs } } })}>
-        <Notice tone="warn">
-          Its records in {partitions.join(", ")} are discarded, and its producer is fenced. Consumers that wait behind it go on.
-        </Notice>
-      </Change>
+      <Planned
+        verb="Abort"
+        confirm={id}
+        inputs={[params]}
+        plan={(signal) => api.GET("/api/transactions/abort", { params, signal })}
+        apply={() => api.DELETE("/api/transactions", { params })}
+      />
     </Opener>
   );
 }

@@ -68,7 +68,7 @@ export function Opener({
   );
 }
 
-type ChangeProps = {
+export type ChangeProps = {
   verb: string;
   /** For a change that destroys something: the name that the user must type. */
   confirm?: string;

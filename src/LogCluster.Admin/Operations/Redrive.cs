@@ -1,11 +1,12 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Consumers;
+using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
 using LogCluster.Records;
 
-namespace LogCluster.Admin.DeadLetters;
+namespace LogCluster.Admin.Operations;
 
 /// <summary>
 /// Sends dead letters back, each once. A transaction would not do: share groups read aborted records by default. So it notes each chunk in
@@ -22,16 +23,37 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     private readonly Dictionary<string, (TopicInfo Topic, RecordProducer Producer)> _targets = new(StringComparer.Ordinal);
     private readonly HashSet<string?> _arrived = new(StringComparer.Ordinal);
 
-    public long SentCount { get; private set; }
+    private long _sentCount;
 
-    /// <summary>Pointers whose records the origin no longer has.</summary>
-    public long GoneCount { get; private set; }
+    /// <summary>The number of pointers whose records the origin no longer has.</summary>
+    private long _goneCount;
 
     private long NowMs => admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>Call it once. Throws <see cref="AdminException"/>; a new redrive then goes on where this one stopped.</summary>
-    public async Task RunAsync(Action<long> onSent, CancellationToken cancellation)
+    /// <summary>Counts the dead letters that are left to send. Refuses if one has no target, or its target does not exist.</summary>
+    public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
     {
+        // Counting reads the whole topic, so a mistyped target is refused first.
+        if (target is not null)
+            await admin.Cluster.RequireTopicAsync(target);
+        var open = (await new DeadLetterClient(admin).CountAsync(query, cancellation)).FindAll(count => count.Waiting > 0);
+        if (target is not null)
+            return new(open, []);
+        if (open.Where(count => count.Kind.Topic is null).Sum(count => count.Waiting) is > 0 and var unknown)
+            throw new AdminException($"{unknown} records of {query.Topic} do not name their origin.", AdminFault.OriginUnknown);
+        var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
+        var metadata = await admin.Cluster.DescribeAsync(origins);
+        return new(open, [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))]);
+    }
+
+    /// <summary>
+    /// Sends the records, including those that have arrived since the plan, and returns their number. Call it once. After a failure, a new
+    /// redrive goes on where this one stopped.
+    /// </summary>
+    public async Task<long> ApplyAsync(RedrivePlan plan, Action<long> onSent, CancellationToken cancellation)
+    {
+        if (plan.Open.Count == 0)
+            return 0;
         await _member.JoinAsync();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var heartbeats = KeepAliveAsync(stop.Token);
@@ -49,6 +71,12 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             await heartbeats.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await _member.LeaveAsync();
         }
+
+        return _goneCount == 0
+            ? _sentCount
+            : throw new AdminException(
+                $"Sent {_sentCount} records. {_goneCount} dead letters only point to records that their origin no longer has."
+            );
     }
 
     public void Dispose()
@@ -89,7 +117,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 [.. chunk.Where(letter => !_arrived.Contains(letter.Record.Address))],
                 cancellation
             );
-            GoneCount += letters.RemoveAll(letter => letter.IsPointer);
+            _goneCount += letters.RemoveAll(letter => letter.IsPointer);
             var reach = chunk[^1].Record.Offset + 1;
             await NoteAsync(
                 new(
@@ -123,7 +151,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var name = TargetOf(letter);
             if (!_targets.TryGetValue(name, out var to))
             {
-                var topic = (await admin.Cluster.DescribeAsync([name])).Require(name);
+                var topic = await admin.Cluster.RequireTopicAsync(name);
                 // The original may have fitted its topic only because it was compressed.
                 _targets[name] = to = (
                     topic,
@@ -146,9 +174,12 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
 
         foreach (var (_, producer) in _targets.Values)
             await producer.FlushAsync();
-        SentCount += letters.Count;
+        _sentCount += letters.Count;
     }
 
     private string TargetOf(DeadLetter letter) =>
         target ?? letter.Topic ?? throw new AdminException($"Dead letter {letter.Record.Address} does not name its origin.");
 }
+
+/// <summary>The kinds of dead letters that a redrive has not sent back yet.</summary>
+public sealed record RedrivePlan(IReadOnlyList<DeadLetterCount> Open, IReadOnlyList<PlanWarning> Warnings);

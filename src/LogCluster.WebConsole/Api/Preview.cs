@@ -1,6 +1,22 @@
+using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 
 namespace LogCluster.WebConsole.Api;
+
+/// <summary>The plan of an operation as the pages show it, before the user confirms it.</summary>
+/// <param name="IsReady">False while the operation would fail or do nothing.</param>
+/// <param name="Moves">The offsets that would move; empty for operations that move none.</param>
+/// <param name="DeadLetters">The dead letters that a redrive would send.</param>
+/// <param name="TimeMs">The time of the change that an undo would take back.</param>
+public sealed record Preview(string[] Warnings, bool IsReady, Move[] Moves, DeadLetterRow[]? DeadLetters = null, long? TimeMs = null)
+{
+    internal static Preview Of(IReadOnlyList<PlanWarning> warnings, params IEnumerable<OffsetMove> moves) =>
+        new(
+            [.. warnings.Select(WarningText.Of)],
+            !warnings.Any(warning => warning is PlanWarning.GroupRunning),
+            [.. moves.Select(Move.Of)]
+        );
+}
 
 /// <summary>The moves of a preview. A change takes these offsets, so records that have arrived since then are not affected.</summary>
 public sealed record MovePlan(Move[] Moves)

@@ -1,7 +1,7 @@
-namespace LogCluster.Cli.Commands.Common;
+namespace LogCluster.Wording;
 
 /// <summary>Finds the word that the user may have meant.</summary>
-internal static class NearestWord
+public static class NearestWord
 {
     private static readonly (string Typed, string Meant)[] Synonyms =
     [

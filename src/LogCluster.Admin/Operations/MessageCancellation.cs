@@ -1,0 +1,44 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Logs;
+using LogCluster.Records;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Cancels the delayed, repeating or prepared messages of an exchange that have one id, unless they become due first.</summary>
+public sealed class MessageCancellation(AdminClient admin)
+{
+    /// <summary>A plan lists so many messages of each partition. The others with the id are cancelled, too.</summary>
+    private const int ListedMax = 100;
+
+    public async Task<CancellationPlan> PlanAsync(string exchangeName, string id)
+    {
+        var client = new ExchangeClient(admin);
+        var exchange = await client.RequireAsync(exchangeName);
+        // An empty id would select all messages.
+        var reports = id.Length == 0 ? [] : await client.ReportAsync(exchange, ListedMax, id);
+        return PendingMessage.Of(reports) is [_, ..] messages
+            ? new(exchange, id, messages, [new PlanWarning.MessagesCancelled(id)])
+            : throw new AdminException(
+                $"Exchange {exchangeName} has no pending message with the id '{id}'. One that is due already cannot be cancelled."
+            );
+    }
+
+    /// <summary>Writes a record with the action <c>cancel</c> to each partition that has such a message.</summary>
+    public async Task ApplyAsync(CancellationPlan plan)
+    {
+        using var producer = await RecordProducer.CreateAsync(admin.Cluster, plan.Exchange.Topic, new());
+        RecordHeader[] headers = [RecordHeader.OfText(plan.Exchange.IdHeader, plan.Id), RecordHeader.OfText(QueueHeaders.Action, "cancel")];
+        foreach (var partition in plan.Messages.Select(message => message.Partition).Distinct())
+            await producer.AppendAsync(partition, admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(), key: [], value: null, headers);
+        await producer.FlushAsync();
+    }
+}
+
+/// <summary>The pending messages that a cancellation affects, the next one first.</summary>
+public sealed record CancellationPlan(
+    ExchangeInfo Exchange,
+    string Id,
+    IReadOnlyList<PendingMessage> Messages,
+    IReadOnlyList<PlanWarning> Warnings
+);

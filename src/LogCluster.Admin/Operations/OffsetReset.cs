@@ -1,0 +1,112 @@
+using System.Text;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Positions;
+using LogCluster.Admin.Search;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// Moves the committed offsets of a group. An empty selection means every partition with a commit. A new group is created by its first
+/// offsets.
+/// </summary>
+public sealed class OffsetReset(AdminClient admin, string group)
+{
+    public async Task<OffsetPlan> PlanAsync(IReadOnlyCollection<TopicPartition> selected, OffsetPosition to) =>
+        await PlanAsync(await to.ResolveAsync(admin.Offsets, await SelectAsync(selected)));
+
+    /// <summary>Refuses an offset outside of its log, where members would fall back to their <c>auto.offset.reset</c>.</summary>
+    public async Task<OffsetPlan> PlanAsync(IReadOnlyDictionary<TopicPartition, long> wanted)
+    {
+        var logs = await admin.Records.OpenAsync([.. wanted.Keys], isCommittedOnly: false);
+        foreach (var (id, offset) in wanted)
+        {
+            if (offset < logs.Positions[id] || offset > logs.Ends[id])
+                throw new AdminException($"Offset {offset} is outside of {id}, whose log is from {logs.Positions[id]} to {logs.Ends[id]}.");
+        }
+
+        var committed = await admin.Commits.FetchAsync(group);
+        return await OffsetPlan.OfAsync(admin, group, wanted.Keys.Order().Select(id => OffsetMove.Between(committed, id, wanted[id])));
+    }
+
+    /// <summary>Plans a move by a number of records, backwards if it is negative, within the limits of each log.</summary>
+    public async Task<OffsetPlan> PlanShiftAsync(IReadOnlyCollection<TopicPartition> selected, long by)
+    {
+        var partitions = await SelectAsync(selected);
+        var committed = await admin.Commits.FetchAsync(group);
+        if (partitions.FirstOrDefault(id => !committed.ContainsKey(id)) is { Topic: not null } missing)
+            throw new AdminException($"The group has no committed offset for {missing} that could be shifted.");
+        var logs = await admin.Records.OpenAsync(partitions, isCommittedOnly: false);
+        var moves = partitions.Select(id =>
+            OffsetMove.Between(committed, id, Math.Clamp(committed[id].Offset + by, logs.Positions[id], logs.Ends[id]))
+        );
+        return await OffsetPlan.OfAsync(admin, group, moves) with { IsRelative = true };
+    }
+
+    /// <summary>Plans a move to the first record with a key. It reads other partitions only if the key's usual ones lack it.</summary>
+    public async Task<OffsetPlan> PlanToKeyAsync(
+        IReadOnlyCollection<TopicPartition> selected,
+        string key,
+        Action onRead,
+        CancellationToken cancellation
+    )
+    {
+        var partitions = await SelectAsync(selected);
+        var filter = new RecordFilter { Key = Encoding.UTF8.GetBytes(key) };
+        var metadata = await admin.Cluster.DescribeAsync(partitions.Select(id => id.Topic).Distinct(StringComparer.Ordinal));
+        var usual = metadata.Topics.Values.SelectMany(topic => RecordSearch.PartitionsOf(topic, filter.Key)).ToHashSet();
+        var found = new Dictionary<TopicPartition, long>();
+        foreach (var id in partitions.OrderByDescending(usual.Contains).TakeWhile(id => usual.Contains(id) || found.Count == 0))
+        {
+            var search = await RecordSearch.OpenAsync(admin, [id], filter);
+            if (await search.FindAsync(onRead, cancellation).FirstOrDefaultAsync(cancellation) is { } record)
+                found[id] = record.Offset;
+        }
+
+        return found.Count > 0 ? await PlanAsync(found) : throw new AdminException($"No record has the key {key}.");
+    }
+
+    public async Task ApplyAsync(OffsetPlan plan)
+    {
+        await plan.RequireApplicableAsync(admin);
+        await admin.Commits.CommitAsync(group, plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
+    }
+
+    private async Task<IReadOnlyCollection<TopicPartition>> SelectAsync(IReadOnlyCollection<TopicPartition> selected)
+    {
+        var partitions = selected.Count > 0 ? selected : (await admin.Commits.FetchAsync(group)).Keys;
+        return partitions.Count > 0 ? partitions : throw new AdminException($"Group {group} has no committed offsets.");
+    }
+}
+
+/// <summary>The plan of a reset, an undo, a skip or a deletion of offsets, with the guard that they share. Immutable.</summary>
+public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, IReadOnlyList<PlanWarning> Warnings)
+{
+    /// <summary>The new offsets follow from the old ones, so the plan is void once the group has moved.</summary>
+    internal bool IsRelative { get; init; }
+
+    internal static async Task<OffsetPlan> OfAsync(AdminClient admin, string group, IEnumerable<OffsetMove> moves)
+    {
+        List<OffsetMove> all = [.. moves];
+        var distances = all.Select(move => move.To - move.From).OfType<long>().ToList();
+        List<PlanWarning> warnings =
+            distances.Count == 0
+                ? []
+                : [new PlanWarning.PositionMoves(distances.Sum(by => Math.Max(0, by)), distances.Sum(by => Math.Max(0, -by)))];
+        var known = await admin.Groups.FindAsync(group);
+        if (known is null)
+            warnings.Add(new PlanWarning.GroupCreated(group, [.. (await admin.Groups.ListAsync()).Select(other => other.Group)]));
+        else if (known.IsActive && await admin.Notes.FetchAsync(group) is var notes and not { IsHeld: true })
+            warnings.Add(new PlanWarning.GroupRunning(group, CanBeHeld: notes is not null));
+        return new(group, all, warnings);
+    }
+
+    /// <summary>Throws while members would overwrite the change, and waits for open transactions that could.</summary>
+    internal async Task RequireApplicableAsync(AdminClient admin)
+    {
+        await admin.Holds.RequireChangeableAsync(Group);
+        var committed = await admin.Commits.FetchAsync(Group, isStable: true);
+        if (IsRelative && Moves.Any(move => OffsetMove.Between(committed, move.Partition, move.To) != move))
+            throw new AdminException($"Group {Group} has committed other offsets meanwhile, so nothing was changed. Try again.");
+    }
+}

@@ -1,0 +1,43 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Takes back the last reset or deletion of a group's offsets. That is a change, too, so a second undo takes back the first.</summary>
+public sealed class OffsetUndo(AdminClient admin, string group)
+{
+    /// <param name="expectedTimeMs">The time of the change that a preview has shown. Another change is refused.</param>
+    public async Task<UndoPlan> PlanAsync(long? expectedTimeMs, CancellationToken cancellation)
+    {
+        var change = await new OffsetHistory(admin, group, cancellation).FindUndoableAsync();
+        if (expectedTimeMs is not null && change.TimeMs != expectedTimeMs)
+            throw new AdminException("Somebody has moved the offsets since your preview.");
+        var committed = await admin.Commits.FetchAsync(group);
+        var plan = await OffsetPlan.OfAsync(
+            admin,
+            group,
+            change.Moves.Select(move => OffsetMove.Between(committed, move.Partition, move.From))
+        );
+        return new(change, plan with { Warnings = [new PlanWarning.ChangeUndone(change), .. plan.Warnings] });
+    }
+
+    /// <summary>Restores the former offsets with their metadata, and deletes those that did not exist.</summary>
+    public async Task ApplyAsync(UndoPlan plan)
+    {
+        await plan.Offsets.RequireApplicableAsync(admin);
+        var byExistence = plan.Change.Moves.ToLookup(move => move.From is not null);
+        if (byExistence.Contains(false))
+            await admin.Commits.DeleteAsync(group, [.. byExistence[false].Select(move => move.Partition)]);
+        await admin.Commits.CommitAsync(
+            group,
+            byExistence[true]
+                .DistinctBy(move => move.Partition)
+                .ToDictionary(move => move.Partition, move => new GroupOffset(move.From!.Value, -1, move.Metadata)),
+            plan.Change.IsQueue
+        );
+    }
+}
+
+/// <summary>The change that an undo takes back, and the moves that do so.</summary>
+public sealed record UndoPlan(OffsetChange Change, OffsetPlan Offsets);

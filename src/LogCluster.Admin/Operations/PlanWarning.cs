@@ -1,0 +1,39 @@
+using LogCluster.Admin.Positions;
+using LogCluster.Admin.Transactions;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Something that a person should know before a plan is applied. Wording has the sentence for each kind. Immutable.</summary>
+public abstract record PlanWarning
+{
+    /// <summary>The only warning that blocks a plan: applying it fails while the members run.</summary>
+    public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
+
+    public sealed record GroupCreated(string Group, IReadOnlyList<string> ExistingGroups) : PlanWarning;
+
+    public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning;
+
+    public sealed record ChangeUndone(OffsetChange Change) : PlanWarning;
+
+    public sealed record NeverHadMembers : PlanWarning;
+
+    /// <param name="IsPartial">Some leaders do not respond, so their records are not counted.</param>
+    public sealed record RecordsDeleted(long Count, int PartitionCount, bool IsPartial = false) : PlanWarning;
+
+    public sealed record InternalTopicDeleted(string Topic) : PlanWarning;
+
+    public sealed record OffsetsLost(string Group) : PlanWarning;
+
+    public sealed record ExchangeAffected(string Exchange) : PlanWarning;
+
+    /// <param name="ExpiringCount">The number of records that a new retention time has passed already; null for other settings.</param>
+    public sealed record SettingDeletes(string Key, long? ExpiringCount) : PlanWarning;
+
+    public sealed record MessagesCancelled(string Id) : PlanWarning;
+
+    public sealed record RecordsRepeated(string Topic) : PlanWarning;
+
+    public sealed record ProducerFenced(TransactionInfo Transaction) : PlanWarning;
+
+    public sealed record LoginEnds(string User) : PlanWarning;
+}

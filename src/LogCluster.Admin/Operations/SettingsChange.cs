@@ -1,0 +1,49 @@
+using System.Globalization;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Search;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of those that can delete the records of a topic.</summary>
+public sealed class SettingsChange(AdminClient admin, ResourceName resource)
+{
+    private const string RetentionKey = "retention.ms";
+
+    public async Task<SettingsPlan> PlanAsync(IReadOnlyList<ConfigChange> changes)
+    {
+        var warnings = new List<PlanWarning>();
+        foreach (var change in changes.Where(CanDelete))
+            warnings.Add(
+                new PlanWarning.SettingDeletes(change.Name, change.Name == RetentionKey ? await CountExpiringAsync(change.Value) : null)
+            );
+        return new(changes) { Warnings = warnings };
+    }
+
+    public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
+
+    private bool CanDelete(ConfigChange change) =>
+        resource == ResourceName.Topic(resource.Name)
+        && change is { Name: RetentionKey or "retention.bytes" or "cleanup.policy", Value: not "-1" };
+
+    /// <summary>Counts the records that are older than a retention time; null if that is no number, or a leader does not respond.</summary>
+    private async Task<long?> CountExpiringAsync(string? retention)
+    {
+        if (!long.TryParse(retention, NumberStyles.None, CultureInfo.InvariantCulture, out var retentionMs))
+            return null;
+        var topic = await admin.Cluster.RequireTopicAsync(resource.Name);
+        var kept = await admin.Offsets.FindKnownAsync(
+            topic.Places,
+            Math.Max(0, admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds() - retentionMs)
+        );
+        var logs = (await TopicSurvey.RunAsync(admin, [topic], withSizes: false))[0];
+        return kept.Count < logs.Partitions.Count || logs.Records is null
+            ? null
+            : logs.Partitions.Sum(log => kept[log.Place.Id].Offset is >= 0 and var first ? first - log.StartOffset : log.Records);
+    }
+}
+
+/// <summary>The settings to change. A caller that shows no preview creates it from these alone, and so waits for no leader.</summary>
+public sealed record SettingsPlan(IReadOnlyList<ConfigChange> Changes)
+{
+    public IReadOnlyList<PlanWarning> Warnings { get; init; } = [];
+}

@@ -1,0 +1,45 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Exchanges;
+using LogCluster.Admin.Search;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Deletes topics with their records. It deletes by id, so a new topic with the same name survives.</summary>
+public sealed class TopicDeletion(AdminClient admin)
+{
+    /// <summary>Counts the records, and finds the groups and exchanges that depend on the topics, as far as the user may see them.</summary>
+    public async Task<DeletionPlan> PlanAsync(IReadOnlyList<TopicInfo> topics)
+    {
+        var names = topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
+        var extents = await TopicSurvey.RunAsync(admin, topics, withSizes: false);
+        var counts = extents.SelectMany(topic => topic.Partitions, (_, partition) => partition.Records).ToList();
+        var groups = await admin.Groups.FindManyAsync([.. (await admin.Groups.ListAsync()).Select(group => group.Group)]);
+        var readers = groups.Zip(await admin.Commits.OfAsync(groups)).Where(group => group.Second.Keys.Any(id => names.Contains(id.Topic)));
+        var exchanges = (await new ExchangeClient(admin).FindAsync()).Where(exchange =>
+            names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
+        );
+        return new(topics)
+        {
+            Extents = extents,
+            Warnings =
+            [
+                new PlanWarning.RecordsDeleted(counts.Sum() ?? 0, counts.Count, IsPartial: counts.Contains(null)),
+                .. topics.Where(topic => topic.IsInternal).Select(topic => new PlanWarning.InternalTopicDeleted(topic.Name)),
+                .. readers.Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
+                .. exchanges.Select(exchange => new PlanWarning.ExchangeAffected(exchange.Topic.Name)),
+            ],
+        };
+    }
+
+    /// <summary>Deletes as many topics as it can, and returns the outcome for each.</summary>
+    public Task<List<TopicOutcome>> ApplyAsync(DeletionPlan plan) => admin.Topics.DeleteAsync(plan.Topics);
+}
+
+/// <summary>The topics to delete. A caller that shows no preview creates it from these alone, and so waits for no leader.</summary>
+public sealed record DeletionPlan(IReadOnlyList<TopicInfo> Topics)
+{
+    public IReadOnlyList<TopicExtent> Extents { get; init; } = [];
+
+    public IReadOnlyList<PlanWarning> Warnings { get; init; } = [];
+}

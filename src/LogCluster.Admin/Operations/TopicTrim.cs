@@ -1,0 +1,51 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Positions;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Deletes the oldest records of partitions, by moving their log start offsets forward.</summary>
+public sealed class TopicTrim(AdminClient admin)
+{
+    /// <param name="to">The first record to keep.</param>
+    public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to) =>
+        await PlanAsync(await to.ResolveAsync(admin.Offsets, partitions));
+
+    /// <summary>Refuses an offset beyond the end of its log, which is more likely a typo than a wish to delete everything.</summary>
+    public async Task<TrimPlan> PlanAsync(SortedDictionary<TopicPartition, long> targets)
+    {
+        var logs = await admin.Records.OpenAsync(targets.Keys, isCommittedOnly: false);
+        foreach (var (id, target) in targets)
+        {
+            if (target > logs.Ends[id])
+                throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {logs.Ends[id]}.");
+        }
+
+        // A log start offset never moves back.
+        return new([.. targets.Keys.Select(id => new OffsetMove(id, logs.Positions[id], Math.Max(logs.Positions[id], targets[id])))]);
+    }
+
+    /// <summary>Trims as many partitions as it can.</summary>
+    public async Task<TrimResult> ApplyAsync(TrimPlan plan) =>
+        new(plan.Moves.Count, await admin.Topics.TrimAsync(new(plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value))));
+}
+
+/// <summary>The log start offset of each selected partition before and after a trim.</summary>
+public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
+{
+    /// <summary>The partitions that lose records.</summary>
+    public IReadOnlyList<OffsetMove> Moves { get; } = [.. Partitions.Where(move => move.To > move.From)];
+
+    public IReadOnlyList<PlanWarning> Warnings =>
+        Moves.Count == 0 ? [] : [new PlanWarning.RecordsDeleted(Moves.Sum(move => move.To - move.From ?? 0), Moves.Count)];
+}
+
+/// <summary>The number of partitions that were to be trimmed, and the reason for each that was not.</summary>
+public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPartition, string> Failed)
+{
+    public void RequireComplete()
+    {
+        if (Failed.Count > 0)
+            throw new AdminException($"{Failed.Count} of {PartitionCount} partitions were not trimmed: {Failed.Values.First()}.");
+    }
+}

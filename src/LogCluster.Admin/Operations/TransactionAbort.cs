@@ -1,0 +1,24 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Transactions;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Has the coordinator abort the open transaction of an id, which fences its producer.</summary>
+public sealed class TransactionAbort(AdminClient admin)
+{
+    /// <param name="expectedStartMs">The start of the transaction that a preview has shown. A later transaction is refused.</param>
+    public async Task<AbortPlan> PlanAsync(string id, long? expectedStartMs = null)
+    {
+        var transaction = await admin.Transactions.DescribeAsync(id);
+        if (transaction.State != TransactionInfo.Ongoing)
+            throw new AdminException($"Transaction {id} is not open: its state is {transaction.State}.");
+        if (expectedStartMs is not null && transaction.StartedMs != expectedStartMs)
+            throw new AdminException($"That transaction of {id} has ended, and another one has begun.");
+        return new(transaction, [new PlanWarning.ProducerFenced(transaction)]);
+    }
+
+    public Task ApplyAsync(AbortPlan plan) => admin.Transactions.AbortAsync(plan.Transaction);
+}
+
+/// <summary>The open transaction to abort.</summary>
+public sealed record AbortPlan(TransactionInfo Transaction, IReadOnlyList<PlanWarning> Warnings);

@@ -1,0 +1,73 @@
+import { type ReactNode } from "react";
+import { type Reply, type Schemas, useOnce } from "../api";
+import { visible } from "../bytes";
+import { asCount } from "../format";
+import { Table } from "./Table";
+import { Change, type ChangeProps } from "./dialogs";
+import { Field } from "./inputs";
+import { Loaded, Notice } from "./layout";
+
+type Preview = Schemas["Preview"];
+
+type PlannedProps = Pick<ChangeProps, "verb" | "confirm" | "next"> & {
+  /** The name to type, for a change that destroys something only if its plan warns. */
+  confirmIfWarned?: string;
+  /** The inputs of the plan. It is read again when one changes. */
+  inputs: unknown[];
+  plan: (signal: AbortSignal) => Reply<Preview>;
+  apply: (preview: Preview) => Reply<Schemas["Outcome"]>;
+  show?: (preview: Preview) => ReactNode;
+  children?: ReactNode;
+};
+
+/** The form of an operation: it shows the server's plan with its warnings, or the refusal. The rules are all on the server. */
+export function Planned({ confirmIfWarned, inputs, plan, apply, show, children, ...change }: PlannedProps) {
+  const query = useOnce([change.verb, ...inputs], plan);
+  const confirm = query.data?.warnings.length ? confirmIfWarned : undefined;
+  return (
+    <Change confirm={confirm} {...change} isReady={query.isSuccess && query.data.isReady} send={() => apply(query.data!)}>
+      {children}
+      <Loaded query={query}>
+        {(preview) => (
+          <>
+            {show?.(preview)}
+            {preview.warnings.length > 0 && (
+              <Notice tone="warn">
+                {preview.warnings.map((text) => (
+                  <p key={text}>{visible(text)}</p>
+                ))}
+              </Notice>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Change>
+  );
+}
+
+export function PositionField({ label, value, onChange }: { label: string; value: string; onChange: (value: string) => void }) {
+  return (
+    <Field
+      label={label}
+      value={value}
+      onChange={(event) => onChange(event.target.value)}
+      hint="earliest, latest, an offset, -100 for the last 100, a duration such as 2h, or a time in UTC such as 2026-01-31 12:00"
+    />
+  );
+}
+
+export function showMoves({ moves }: Preview) {
+  return (
+    <Table
+      label="Preview"
+      rows={moves}
+      empty="Nothing would change."
+      columns={[
+        ["Partition", (move) => `${move.topic}-${move.partition}`],
+        ["Now", (move) => asCount(move.from), "number"],
+        ["After", (move) => asCount(move.to), "number"],
+        ["Difference", (move) => asCount(move.to === null || move.from === null ? null : move.to - move.from), "number"],
+      ]}
+    />
+  );
+}

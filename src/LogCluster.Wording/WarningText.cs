@@ -1,0 +1,40 @@
+using System.Diagnostics;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
+
+namespace LogCluster.Wording;
+
+/// <summary>The sentence for each warning of a plan.</summary>
+public static class WarningText
+{
+    public static string Of(PlanWarning warning) =>
+        warning switch
+        {
+            PlanWarning.GroupRunning w => $"Group {w.Group} is running, and its members would overwrite this. First stop them"
+                + (w.CanBeHeld ? $", or hold the group: logctl groups hold {SafeText.Quote(w.Group)}" : "."),
+            PlanWarning.GroupCreated w =>
+                $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
+            PlanWarning.PositionMoves w =>
+                $"The group skips {Units.Count(w.SkippedCount, "record")}, and reads {Units.Count(w.RepeatedCount, "record")} again.",
+            PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
+                + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}.",
+            PlanWarning.NeverHadMembers => "Note: this group never had members. Consumers that assign partitions themselves go on reading.",
+            PlanWarning.RecordsDeleted w =>
+                $"This deletes up to {Units.Count(w.Count, "record")} in {Units.Count(w.PartitionCount, "partition")}."
+                    + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")} You cannot undo it.",
+            PlanWarning.InternalTopicDeleted { Topic: CoordinatorKind.GroupTopic } w =>
+                $"Deleting {w.Topic} deletes all committed offsets of all groups.",
+            PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
+            PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
+            PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
+            PlanWarning.SettingDeletes w => $"{w.Key} can delete records."
+                + (w.ExpiringCount is { } count ? $" Older than that now: {Units.Count(count, "record")}." : ""),
+            PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",
+            PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} gets these records, unless you name another target.",
+            PlanWarning.ProducerFenced(var open) =>
+                $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
+                    + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
+            PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. Its open connections and its ACLs stay.",
+            _ => throw new UnreachableException($"{warning} has no sentence."),
+        };
+}
