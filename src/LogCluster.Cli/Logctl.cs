@@ -105,7 +105,7 @@ internal static class Logctl
     }
 }
 
-/// <summary>All commands.</summary>
+/// <summary>Builds the tree of all commands, which parses the command line.</summary>
 internal static class CommandTree
 {
     public static RootCommand Create()

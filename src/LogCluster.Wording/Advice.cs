@@ -36,7 +36,7 @@ public static class Advice
                 _ => e.Message,
             };
 
-    /// <summary>Null if nothing is missing.</summary>
+    /// <summary>Says which parts of the cluster a result lacks; null if it is complete.</summary>
     /// <param name="introduction">Begins the sentence about brokers, controllers and leaders.</param>
     public static string? Explain(ClusterGaps gaps, string introduction)
     {

@@ -44,7 +44,7 @@ public static class NearestWord
     public static string? SynonymOf(string typed, IEnumerable<string> known) =>
         Array.Find(Synonyms, entry => entry.Typed == typed && known.Contains(entry.Meant, StringComparer.Ordinal)).Meant;
 
-    /// <summary>" Did you mean X?", or nothing when no word is near.</summary>
+    /// <summary>Returns " Did you mean X?", or nothing if no known word is near.</summary>
     public static string Suggest(string typed, IEnumerable<string> known)
     {
         var candidates = known.Distinct(StringComparer.Ordinal).ToList();

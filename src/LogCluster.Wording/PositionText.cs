@@ -9,7 +9,7 @@ public static class PositionText
     public const string Help =
         "earliest, latest, an OFFSET, -N (the last N), a time (2026-01-31T12:00:00Z or @MS), or a duration before now (2h30m)";
 
-    /// <summary>Null for a text that <see cref="Help"/> does not describe.</summary>
+    /// <summary>Parses a position; null for a text that <see cref="Help"/> does not describe.</summary>
     public static OffsetPosition? TryParse(string text)
     {
         if (text is "earliest" or "beginning")

@@ -13,7 +13,7 @@ public static class Units
 
     private static readonly string[] ByteUnits = ["B", "KB", "MB", "GB", "TB", "PB"];
 
-    /// <summary><c>0.2 s</c>, <c>4 min</c>, <c>2.5 h</c> or <c>3 days</c>: as exact as someone who waits needs it.</summary>
+    /// <summary>Prints a duration as exactly as a waiting person needs it: <c>0.2 s</c>, <c>4 min</c>, <c>3 days</c>.</summary>
     public static string Duration(double seconds)
     {
         var (value, unit) = seconds switch
@@ -53,6 +53,6 @@ public static class Units
             : null;
     }
 
-    /// <summary>One decimal below ten, none above.</summary>
+    /// <summary>Prints a number with one decimal below ten, and none above.</summary>
     private static string Short(double value) => value.ToString(Math.Abs(value) < 9.95 ? "0.#" : "0", CultureInfo.InvariantCulture);
 }

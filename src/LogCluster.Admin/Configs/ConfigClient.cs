@@ -123,7 +123,7 @@ public sealed class ConfigClient(Cluster cluster)
         return minima;
     }
 
-    /// <summary>These keys, or all, with their synonyms and perhaps their meanings (KIP-569).</summary>
+    /// <summary>Describes these keys, or all, with their synonyms and perhaps their meanings (KIP-569).</summary>
     public async Task<List<DescribeConfigsResponse.DescribeConfigsResourceResult>> DescribeAsync(
         ResourceName name,
         bool withDocumentation,
@@ -186,7 +186,7 @@ public sealed record ResourceName(sbyte Type, string Name)
 
     public static ResourceName Broker(NodeId id) => new(BrokerType, id.ToString());
 
-    /// <summary>Null for an unknown kind of resource.</summary>
+    /// <summary>Finds a resource by the word for its kind, such as <c>topic</c>; null for an unknown word.</summary>
     public static ResourceName? Find(string kind, string name) =>
         Array.Find(Words, entry => entry.Word == kind).Type is var type and not 0 ? new(type, name) : null;
 

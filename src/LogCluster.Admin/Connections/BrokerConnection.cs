@@ -34,7 +34,7 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>The broker's response to ApiVersions.</summary>
     public ApiVersionsResponse Versions { get; }
 
-    /// <summary>Null without TLS.</summary>
+    /// <summary>The certificate that the broker has shown; null without TLS.</summary>
     public PeerCertificate? Certificate => _client.Certificate;
 
     public bool IsBroken => _client.IsBroken;

@@ -45,7 +45,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>The timeout of a request.</summary>
     public TimeSpan Timeout => access.Timeout;
 
-    /// <summary>The same in ms, for requests that the broker itself times out.</summary>
+    /// <summary>The timeout in ms, for requests that the broker itself times out.</summary>
     public int TimeoutMs => (int)Timeout.TotalMilliseconds;
 
     public TimeProvider Time => access.Time;
@@ -216,9 +216,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
                 : new AdminException("This cluster does not describe its controllers.")
         );
 
-    /// <summary>
-    /// False, and notes the gap, when the controllers have no leader. Clusters that do not describe their controllers have one.
-    /// </summary>
+    /// <summary>Checks whether a controller leads, and notes the gap if none does. A cluster that hides them counts as led.</summary>
     public async Task<bool> HasControllerAsync()
     {
         try
@@ -291,7 +289,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access.Network, _any!, broker);
     }
 
-    /// <summary>The same for all brokers that the controller takes for alive; notes the gap.</summary>
+    /// <summary>Finds the unfenced brokers that do not respond, and notes them as a gap.</summary>
     public async Task<IReadOnlySet<int>> FindSilentAsync()
     {
         var silent = await FindSilentAsync((_brokers ??= await DescribeAsync([])).Brokers.Values);

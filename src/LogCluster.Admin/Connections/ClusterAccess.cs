@@ -17,6 +17,6 @@ public sealed record ClusterAccess(
     /// <summary>Opens every connection; by default without TLS and login.</summary>
     public IDialer Dialer { get; init; } = Network;
 
-    /// <summary>Null reads records as fast as it can.</summary>
+    /// <summary>Limits how fast the client reads records; null for no limit.</summary>
     public ReadThrottle? Throttle { get; init; }
 }

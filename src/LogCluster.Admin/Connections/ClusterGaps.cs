@@ -9,7 +9,7 @@ public sealed record ClusterGaps(
     IReadOnlyList<GroupReadFromReplica> GroupsReadFromReplicas
 )
 {
-    /// <summary><c>brokers 2 and 3 do not respond</c>; null without brokers.</summary>
+    /// <summary>Names silent brokers, as in <c>brokers 2 and 3 do not respond</c>; null if there are none.</summary>
     public static string? Silence(IReadOnlyList<int> brokers) =>
         brokers.Count switch
         {

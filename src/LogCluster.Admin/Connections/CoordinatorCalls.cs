@@ -17,7 +17,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
     public Task<(ErrorCode Error, T? Result)> CallAsync<T>(string group, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call) =>
         CallAsync(CoordinatorKind.Group, group, call);
 
-    /// <summary>For a call whose only result is its error.</summary>
+    /// <summary>Calls the coordinator of a group with a request whose only result is its error code.</summary>
     public async Task<ErrorCode> CallAsync(string group, Func<BrokerConnection, Task<ErrorCode>> call) =>
         (await CallAsync<object>(group, async coordinator => (await call(coordinator), null))).Error;
 
@@ -123,7 +123,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return (found.ErrorCode, new NodeId(found.NodeId));
     }
 
-    /// <summary>Null while the partition of the group or transaction is in order, and before there is one.</summary>
+    /// <summary>Finds out why a group or transaction has no working coordinator; null if its partition is healthy or absent.</summary>
     public async Task<LostCoordinator?> FindLostAsync(CoordinatorKind kind, string name)
     {
         var metadata = await cluster.DescribeAsync([kind.Topic]);
@@ -167,7 +167,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return new(results, StringComparer.Ordinal);
     }
 
-    /// <summary>Empty if the coordinator fails, or waits while there is no controller that could end the wait.</summary>
+    /// <summary>Calls one coordinator once. The result is empty if it fails, or waits for a controller that is missing.</summary>
     private async Task<Dictionary<string, T>> TryBatchAsync<T>(NodeId node, Func<BrokerConnection, Task<Dictionary<string, T>>> call)
     {
         try
@@ -188,7 +188,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
     }
 }
 
-/// <summary>What a coordinator coordinates. The leader of a partition of its topic coordinates what is stored there.</summary>
+/// <summary>Groups or transactions, with their internal topic. The leader of a partition of it is the coordinator of its keys.</summary>
 public sealed record CoordinatorKind(sbyte KeyType, string Noun, string Topic)
 {
     public const string GroupTopic = "__consumer_offsets";

@@ -5,7 +5,7 @@ namespace LogCluster.Admin.Connections;
 /// <summary>The names of error codes in Kafka's notation, and an explanation for the user.</summary>
 public static class ErrorNames
 {
-    /// <summary><c>UNKNOWN_TOPIC_OR_PARTITION</c></summary>
+    /// <summary>Returns Kafka's name of an error code, such as <c>UNKNOWN_TOPIC_OR_PARTITION</c>.</summary>
     public static string Name(this ErrorCode code)
     {
         var name = new StringBuilder();

@@ -22,7 +22,7 @@ public sealed class LeaderCalls(Cluster cluster)
         throw new AdminException($"{left[0].Partition}: {left[0].Error.Describe()}.");
     }
 
-    /// <summary>The same, but returns the partitions whose leaders did not succeed within <paramref name="patience"/>.</summary>
+    /// <summary>Calls the leaders of partitions, and returns those where that did not succeed within <paramref name="patience"/>.</summary>
     public async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TryForEachAsync(
         IReadOnlyCollection<TopicPartition> partitions,
         Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call,

@@ -17,6 +17,6 @@ public sealed record LostCoordinator(TopicPartition Partition, bool HasLeader, I
 /// <summary>A group has no coordinator, and nothing will change that while the caller waits.</summary>
 public sealed class NoCoordinatorException(string message, LostCoordinator? lost) : AdminException(message)
 {
-    /// <summary>Null if there is no partition for the group.</summary>
+    /// <summary>The state of the group's partition of <c>__consumer_offsets</c>; null if there is none.</summary>
     public LostCoordinator? Lost => lost;
 }

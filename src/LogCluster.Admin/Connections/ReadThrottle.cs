@@ -7,10 +7,10 @@ namespace LogCluster.Admin.Connections;
 /// </summary>
 public sealed class ReadThrottle(long bytesPerSecond, TimeProvider time)
 {
-    /// <summary>Of one response. A single batch may be larger.</summary>
+    /// <summary>The most bytes of one fetch response. A single batch may be larger.</summary>
     internal const int ResponseBytesMax = 1 << 20;
 
-    /// <summary>Of the decompressed records that a reader keeps; it fetches the others again. A single record may be larger.</summary>
+    /// <summary>The most decompressed bytes that a reader keeps; it fetches the rest again. A single record may be larger.</summary>
     internal const int KeptBytesMax = 4 << 20;
 
     /// <summary>Decoding a record costs about as much as copying this many bytes.</summary>

@@ -8,7 +8,7 @@ public sealed class WaitNotices(Action<string>? output, TimeProvider time)
 
     private readonly HashSet<string> _said = new(StringComparer.Ordinal);
 
-    /// <summary>Disposing the result ends the wait.</summary>
+    /// <summary>Begins a wait, which the user hears of if it takes long. Disposing the result ends it.</summary>
     /// <param name="describe">Completes the sentence "Waiting for ..."; null while there is nothing to say.</param>
     public IDisposable Begin(Func<Task<string?>> describe)
     {

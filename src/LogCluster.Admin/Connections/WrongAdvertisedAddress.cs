@@ -14,7 +14,7 @@ public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, 
         + $"which {(Resolves ? "does not respond" : "does not resolve")}. Check advertised.listeners "
         + "(in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
 
-    /// <summary>Null unless <paramref name="connection"/> leads to this broker, whose advertised address does not respond.</summary>
+    /// <summary>Checks whether a silent broker is the very one behind <paramref name="connection"/>; null if it is another.</summary>
     public static async Task<WrongAdvertisedAddress?> FindAsync(INetwork network, BrokerConnection connection, BrokerInfo broker)
     {
         if (connection.Address == broker.Address || !await IsAsync(connection, broker))

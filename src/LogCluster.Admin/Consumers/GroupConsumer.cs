@@ -24,9 +24,7 @@ public sealed class GroupConsumer(
     private readonly SortedDictionary<TopicPartition, GroupOffset> _processed = [];
     private ConsumedRecord? _current;
 
-    /// <summary>
-    /// Unless it is endless, it stops at the log end offsets from the start of the generation. Disposing the enumerator leaves the group.
-    /// </summary>
+    /// <summary>Reads the assigned partitions, to their ends unless it is endless. Disposing the enumerator leaves the group.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
         try
@@ -73,7 +71,7 @@ public sealed class GroupConsumer(
         _current = null;
     }
 
-    /// <summary>Null when the generation is over.</summary>
+    /// <summary>Advances to the next record; null when the generation is over.</summary>
     private static async Task<bool?> TryMoveAsync(IAsyncEnumerator<ConsumedRecord> records, CancellationToken cancellation)
     {
         try

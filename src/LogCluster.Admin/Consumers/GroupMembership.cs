@@ -16,7 +16,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
     private const int RebalanceTimeoutMs = 60_000;
     private const short SubscriptionVersion = 1;
 
-    /// <summary>At most a third of the session timeout, so that two heartbeats may be lost.</summary>
+    /// <summary>The time between heartbeats: at most a third of the session timeout, so that two may be lost.</summary>
     public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(3);
 
     private string _memberId = "";
@@ -179,7 +179,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
         return writer.WrittenMemory.ToArray();
     }
 
-    /// <summary>False when the member has to join again.</summary>
+    /// <summary>Sends a heartbeat, and returns false when the member has to join again.</summary>
     public async Task<bool> HeartbeatAsync()
     {
         var (error, _) = await admin.Cluster.Coordinators.CallAsync<object>(group, async coordinator =>
@@ -197,7 +197,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
         return error == ErrorCode.None;
     }
 
-    /// <summary>False when the group has rebalanced without this member. Another member may then read the printed records again.</summary>
+    /// <summary>Commits offsets. Returns false if the group has rebalanced without this member, so another may read them again.</summary>
     public async Task<bool> TryCommitAsync(IReadOnlyDictionary<TopicPartition, GroupOffset> offsets) =>
         await CommitAsync(offsets) is ErrorCode.None;
 

@@ -65,7 +65,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
         return _wasIdle && !(isComplete && waits) ? null : records;
     }
 
-    /// <summary>For all records since the last call. False if some of them may be delivered again.</summary>
+    /// <summary>Acknowledges all records since the last call. Returns false if some of them may be delivered again.</summary>
     public async Task<bool> TryAcknowledgeAsync(AcknowledgeType type) =>
         !(await Task.WhenAll(_sessions.Values.Select(session => session.TryAcknowledgeAsync(type)))).Contains(false);
 

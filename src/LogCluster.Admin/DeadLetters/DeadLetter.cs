@@ -27,7 +27,7 @@ public sealed record DeadLetter(
     internal bool MayBeIncomplete =>
         Writer == DeadLetterFormat.Kafka && this is { Topic: not null, Partition: not null, Offset: not null } && !OwnHeaders.Any();
 
-    /// <summary>It only says where its record is.</summary>
+    /// <summary>Whether the dead letter lacks key and value, and only says where its record is.</summary>
     public bool IsPointer => MayBeIncomplete && !IsRestored && Record is { Key: null, Value: null };
 
     /// <summary>Key, value and headers were read from the origin.</summary>

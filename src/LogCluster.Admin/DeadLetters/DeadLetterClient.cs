@@ -27,7 +27,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>In the order of each partition, with the fact whether a redrive has sent it back.</summary>
+    /// <summary>Reads the selected dead letters in the order of each partition, and says which a redrive has sent back.</summary>
     public async IAsyncEnumerable<(DeadLetter Letter, bool IsRedriven)> ReadAsync(
         DeadLetterQuery query,
         [EnumeratorCancellation] CancellationToken cancellation

@@ -107,7 +107,7 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             .Split(' ')
             .Any(name => name is [.. var prefix, '*'] ? header.StartsWith(prefix, StringComparison.Ordinal) : header == name);
 
-    /// <summary>Null for a record of another writer.</summary>
+    /// <summary>Reads the headers of a dead letter; null if another writer has written it.</summary>
     public DeadLetter? Read(ConsumedRecord record)
     {
         // Wolverine writes an address such as kafka://topic/orders.

@@ -11,7 +11,7 @@ namespace LogCluster.Admin.Diagnosis;
 /// </summary>
 internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellation)
 {
-    /// <summary>Twice the commit interval of Kafka Connect.</summary>
+    /// <summary>How long a group may stand still before that counts: twice the commit interval of Kafka Connect.</summary>
     private static readonly TimeSpan DefaultWindow = TimeSpan.FromMinutes(2);
 
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);

@@ -181,9 +181,9 @@ public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<st
 {
     public ExchangeSource? Source { get; init; }
 
-    /// <summary>Its alternate, dead-letter and check-back topics.</summary>
+    /// <summary>The alternate, dead-letter and check-back topics of the exchange.</summary>
     public IReadOnlyList<string> SideTopics { get; init; } = [];
 
-    /// <summary>All topics that it writes to.</summary>
+    /// <summary>All topics that the exchange writes to.</summary>
     public IEnumerable<string> Targets => Bindings.Select(binding => binding.Split(':')[0]).Union(SideTopics, StringComparer.Ordinal);
 }

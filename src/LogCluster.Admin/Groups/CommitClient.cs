@@ -55,7 +55,7 @@ public sealed class CommitClient(Cluster cluster)
         return found;
     }
 
-    /// <summary>The same for described groups, in their order. A group without a coordinator brings the offsets of a replica.</summary>
+    /// <summary>Returns the offsets of described groups, in their order. Without a coordinator they come from a replica.</summary>
     public async Task<List<SortedDictionary<TopicPartition, GroupOffset>>> OfAsync(IReadOnlyList<GroupDescription> groups)
     {
         var fetched = await FetchManyAsync([
@@ -252,9 +252,9 @@ public sealed class CommitClient(Cluster cluster)
 /// <summary>A committed offset of a group; the epoch is -1 if there is none.</summary>
 public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata)
 {
-    /// <summary>Null unless this is the start offset of a share group.</summary>
+    /// <summary>The records of a share group by state; null for other groups.</summary>
     public QueueState? Queue { get; init; }
 
-    /// <summary>Null on Apache Kafka, which does not tell.</summary>
+    /// <summary>The time of the commit; null on Apache Kafka, which does not report it.</summary>
     public long? CommittedAtMs { get; init; }
 }

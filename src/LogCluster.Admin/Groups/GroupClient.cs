@@ -37,7 +37,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         return groups;
     }
 
-    /// <summary>The same, but omits groups that do not exist, and throws for one without a coordinator.</summary>
+    /// <summary>Describes those of these groups that exist. Throws for a group without a coordinator.</summary>
     public async Task<List<GroupDescription>> FindManyAsync(IReadOnlyList<string> names)
     {
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
@@ -142,7 +142,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         throw new AdminException($"Group {group}: {ErrorCode.GroupIdNotFound.Describe()}.") { Error = ErrorCode.GroupIdNotFound };
     }
 
-    /// <summary>Null when the group does not exist.</summary>
+    /// <summary>Describes one group; null if it does not exist.</summary>
     public async Task<GroupDescription?> FindAsync(string group)
     {
         var (error, description) = await cluster.Coordinators.CallAsync<GroupDescription>(group, async coordinator =>
@@ -196,7 +196,7 @@ public sealed record GroupInfo(string Group, string ProtocolType, string State, 
 /// <summary>State and members of a group.</summary>
 public sealed record GroupDescription(string Group, string State, string ProtocolType, string Protocol, IReadOnlyList<MemberInfo> Members)
 {
-    /// <summary>classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
+    /// <summary>The protocol of the group: classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
     public string Type { get; init; } = "classic";
 
     /// <summary>Grows when the members or their topics change; null for a classic group.</summary>
@@ -272,10 +272,10 @@ public sealed record MemberInfo(
     /// <summary>Whether it speaks the classic protocol in a consumer group.</summary>
     public bool IsClassic { get; init; }
 
-    /// <summary>Its subscription; empty in a classic group.</summary>
+    /// <summary>The topics that the member subscribes to; empty in a classic group.</summary>
     public IReadOnlyList<string> Topics { get; init; } = [];
 
-    /// <summary>Null or empty without one.</summary>
+    /// <summary>The regular expression that the member subscribes to; null or empty without one.</summary>
     public string? Regex { get; init; }
 
     public override string ToString() => $"{MemberId} ({ClientId} at {Host})";

@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Groups;
 /// <summary>Reads and changes the start offsets of share groups (KIP-932), which commit no offsets.</summary>
 internal sealed class QueueClient(Cluster cluster)
 {
-    /// <summary>Empty for a group of another type, and on a cluster without share groups.</summary>
+    /// <summary>Returns the start offsets of a share group; none for another type, or on a cluster without share groups.</summary>
     public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group)
     {
         var offsets = new SortedDictionary<TopicPartition, GroupOffset>();

@@ -7,7 +7,7 @@ internal static class ExchangeChecks
 {
     private const long LateMs = 60_000;
 
-    /// <summary>Without a summary if there is no exchange.</summary>
+    /// <summary>Checks each exchange. The summary is null if the cluster has none.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin)
     {
         var (client, problems) = (new ExchangeClient(admin), new List<Finding>());

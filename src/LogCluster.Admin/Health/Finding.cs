@@ -10,7 +10,7 @@ public abstract record Finding
 {
     private Finding() { }
 
-    /// <summary>It concerns an application, a risk or the past, and is no problem of the cluster.</summary>
+    /// <summary>Whether the finding concerns an application, a risk or the past, and so leaves the cluster healthy.</summary>
     public bool IsWarning => this is GroupUnwell or TopologyNotReady or SingleReplicas or LogsTruncated;
 
     public sealed record NoService : Finding;

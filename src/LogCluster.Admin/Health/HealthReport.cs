@@ -7,7 +7,7 @@ public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Fi
 {
     public bool IsHealthy => Problems.Count == 0;
 
-    /// <summary>They leave the cluster healthy.</summary>
+    /// <summary>The findings that deserve a look, but leave the cluster healthy.</summary>
     public IReadOnlyList<Finding> Warnings { get; init; } = [];
 }
 

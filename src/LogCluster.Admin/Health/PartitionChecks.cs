@@ -87,7 +87,7 @@ internal static class PartitionChecks
         );
     }
 
-    /// <summary>Without a summary while nothing moves.</summary>
+    /// <summary>Reports the partitions that move to other brokers. The summary is null while none does.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> MovesAsync(AdminClient admin) =>
         (await FindMovesAsync(admin) is [_, ..] moves ? new Finding.Moving([.. moves.Select(move => move.Partition)]) : null, []);
 
@@ -114,7 +114,7 @@ internal static class PartitionChecks
     private static async Task<HashSet<int>> FindDownAsync(Cluster cluster) =>
         [.. (await cluster.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];
 
-    /// <summary>Only a controller knows them.</summary>
+    /// <summary>Lists the moves under way, which only an active controller knows.</summary>
     private static async Task<IReadOnlyList<MoveUnderWay>> FindMovesAsync(AdminClient admin) =>
         await admin.Cluster.TryDescribeQuorumAsync() is null ? [] : await admin.Reassignments.ListAsync();
 

@@ -14,7 +14,7 @@ public sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, boo
     /// <summary>Batches or records that more than one replica has.</summary>
     public long ComparedCount { get; private set; }
 
-    /// <summary>Null until the first offsets of all replicas are known.</summary>
+    /// <summary>The offsets to compare; null until the first offsets of all replicas are known.</summary>
     public ComparedRange? Range { get; private set; }
 
     /// <summary>Returns the first difference, or null if there is none.</summary>
@@ -78,7 +78,7 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
 
     public NodeId Broker => broker;
 
-    /// <summary>Null at the end.</summary>
+    /// <summary>The next entry of the replica; null at its end.</summary>
     public ReplicaEntry? Next => _entries.TryPeek(out var next) ? next : null;
 
     public void Take() => _entries.Dequeue();

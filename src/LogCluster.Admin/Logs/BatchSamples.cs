@@ -10,10 +10,10 @@ public sealed class BatchSamples(Cluster cluster)
     /// <summary>The last version that identifies topics by name.</summary>
     private const short VersionMax = 12;
 
-    /// <summary>Enough for some batches, and little for a cluster.</summary>
+    /// <summary>The size of one sample: enough for some batches, and little work for a cluster.</summary>
     private const int SampleBytesMax = 1 << 20;
 
-    /// <summary>Below what a broker returns at once (fetch.max.bytes).</summary>
+    /// <summary>The size of one response, below the <c>fetch.max.bytes</c> of a broker.</summary>
     private const int ResponseBytesMax = 50 << 20;
 
     public async Task<SortedDictionary<TopicPartition, BatchSample>> SampleAsync(IReadOnlyDictionary<TopicPartition, long> positions)

@@ -15,10 +15,10 @@ public sealed record ConsumedRecord(
     IReadOnlyList<KeyValuePair<string, byte[]?>> Headers
 )
 {
-    /// <summary>Null unless the producer was idempotent.</summary>
+    /// <summary>The producer that wrote the record; null unless it was idempotent.</summary>
     public (long Id, short Epoch, bool IsTransactional)? Producer { get; init; }
 
-    /// <summary>TOPIC:PARTITION:OFFSET.</summary>
+    /// <summary>The place of the record, as TOPIC:PARTITION:OFFSET.</summary>
     public string Address => $"{Partition.Topic}:{Partition.Partition}:{Offset}";
 
     public static ConsumedRecord From(TopicPartition partition, in RecordBatchHeader batch, in RecordView record)
@@ -47,7 +47,7 @@ public sealed record ConsumedRecord(
     /// <inheritdoc cref="Header"/>
     public string? HeaderText(string name) => Header(name) is { } bytes ? Encoding.UTF8.GetString(bytes) : null;
 
-    /// <summary>Of key, value and headers.</summary>
+    /// <summary>The size of the key, the value and the headers together.</summary>
     public int SizeBytes =>
         (Key?.Length ?? 0) + (Value?.Length ?? 0) + Headers.Sum(header => header.Key.Length + (header.Value?.Length ?? 0));
 }

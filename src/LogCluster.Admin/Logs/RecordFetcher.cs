@@ -194,7 +194,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     private static AdminException Damaged(TopicPartition id, long offset, string fault, long next) =>
         new($"{id}: the batch at offset {offset} is damaged: {fault}.", AdminFault.DamagedRecords) { NextReadable = (id, next) };
 
-    /// <summary>False if the batch is damaged, or the rest of it has to wait for the next fetch.</summary>
+    /// <summary>Copies the records of a batch. Returns false if it is damaged, or its rest has to wait for the next fetch.</summary>
     private bool TryCollectBatch(TopicPartition id, in RecordBatchView batch, List<ConsumedRecord> records)
     {
         var end = Ends.GetValueOrDefault(id, long.MaxValue);

@@ -47,7 +47,7 @@ public sealed class RecordProducer : IDisposable
         return new RecordProducer(cluster, topic, settings, identity);
     }
 
-    /// <summary>Without a partition the key determines it; without a key each batch goes to the next partition that has a leader.</summary>
+    /// <summary>Adds a record to a batch. Without a partition the key chooses one; without a key the partitions take turns.</summary>
     public async ValueTask AppendAsync(int? partition, long timestampMs, byte[]? key, byte[]? value, IReadOnlyList<RecordHeader> headers)
     {
         var chosen = partition

@@ -11,7 +11,7 @@ namespace LogCluster.Admin.Moves;
 /// <param name="patience">How long all moves may take; null for any time.</param>
 public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? patience, CancellationToken cancellation)
 {
-    /// <summary>Enough to keep all brokers busy, and few enough that each move is soon complete.</summary>
+    /// <summary>The most moves at once: enough to keep all brokers busy, and few enough that each is soon complete.</summary>
     private const int UnderWayMax = 100;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);

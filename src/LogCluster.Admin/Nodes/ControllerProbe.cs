@@ -38,7 +38,7 @@ public sealed class ControllerProbe(Cluster cluster)
         ];
     }
 
-    /// <summary>Empty when no broker or controller can be asked, for example because another network has the controllers.</summary>
+    /// <summary>Asks each controller for its state. Returns none if they cannot be reached, as when another network has them.</summary>
     public async Task<IReadOnlyList<ControllerStatus>> ProbeAsync()
     {
         var silent = await cluster.FindSilentAsync();

@@ -98,12 +98,12 @@ public sealed record LogDirectoryInfo(
 {
     public bool HasFailed => Error != ErrorCode.None;
 
-    /// <summary>It gets no new partitions (KIP-1066).</summary>
+    /// <summary>Whether the directory takes no new partitions (KIP-1066).</summary>
     public bool IsCordoned { get; init; }
 
     public long LogBytes => Logs.Sum(log => log.Bytes);
 
-    /// <summary>From 0 to 100; null if unknown.</summary>
+    /// <summary>How full the disk is, from 0 to 100; null if that is unknown.</summary>
     public double? UsedPercent =>
         TotalBytes is > 0 && FreeBytes is { } free ? Math.Round(100.0 * (TotalBytes.Value - free) / TotalBytes.Value, 1) : null;
 }

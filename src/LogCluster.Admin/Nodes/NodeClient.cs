@@ -9,7 +9,7 @@ public sealed class NodeClient(Cluster cluster)
 {
     private const short FencedBrokersVersion = 2;
 
-    /// <summary>In the order of their ids.</summary>
+    /// <summary>Lists the registered brokers by id, and checks whether each responds.</summary>
     public async Task<IReadOnlyList<BrokerState>> DescribeBrokersAsync()
     {
         var brokers = await RegisteredBrokersAsync();
@@ -19,7 +19,7 @@ public sealed class NodeClient(Cluster cluster)
         return [.. brokers.Select(broker => new BrokerState(broker.Info, broker.IsFenced, !silent.Contains(broker.Info.Id.Value)))];
     }
 
-    /// <summary>The same without a connection to each of them.</summary>
+    /// <summary>Lists the registered brokers by id, without connecting to them.</summary>
     public async Task<IReadOnlyList<(BrokerInfo Info, bool IsFenced)>> RegisteredBrokersAsync()
     {
         var any = await cluster.AnyAsync();
@@ -63,7 +63,7 @@ public sealed class NodeClient(Cluster cluster)
         return isBroker || voters.Count > 0 || wasRegistered;
     }
 
-    /// <summary>Before Kafka 4.4 the registration of a controller stays forever.</summary>
+    /// <summary>Removes the registration of a controller. Before Kafka 4.4 that is impossible.</summary>
     private static async Task<bool> UnregisterControllerAsync(BrokerConnection controller, int node)
     {
         if (!controller.Supports(ApiKey.UnregisterController))

@@ -12,7 +12,7 @@ namespace LogCluster.Admin.Positions;
 /// </summary>
 public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
 {
-    /// <summary>The copies are not compressed.</summary>
+    /// <summary>The largest batch of the target. It is generous, because the copies are not compressed.</summary>
     private const int MessageBytesMax = 64 << 20;
 
     private const string CopierSuffix = ".copier";
@@ -45,7 +45,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             _ => throw new AdminException($"Exchange {ExchangeName} does not copy {topic} to {Target}. Delete it first."),
         };
 
-    /// <summary>What a fan-out would move now: up to the last stable offsets, and all of a partition without a commit.</summary>
+    /// <summary>Finds the backlog to copy: up to the last stable offsets, and all of a partition without a commit.</summary>
     public async Task<ExchangeSource> PlanAsync(bool isStable = false)
     {
         await admin.Holds.RequireLogClusterAsync(group);
@@ -176,14 +176,14 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         (await admin.Topics.DeleteAsync([exchange.Topic]))[0].RequireSuccess();
     }
 
-    /// <summary>One for each range; -1 without a commit.</summary>
+    /// <summary>Returns the group's committed offset for each range; -1 without a commit.</summary>
     private async Task<List<long>> FindCommitsAsync(ExchangeSource source)
     {
         var committed = await admin.Commits.FetchAsync(group);
         return [.. source.Ranges.Select((_, index) => committed.TryGetValue(new(topic, index), out var own) ? own.Offset : -1)];
     }
 
-    /// <summary>Only forwards.</summary>
+    /// <summary>Moves the group to an offset of each range, but never backwards.</summary>
     private async Task MoveGroupAsync(ExchangeSource source, Func<(long From, long To), long> offsetOf)
     {
         var commits = await FindCommitsAsync(source);

@@ -16,7 +16,7 @@ internal sealed class GroupReplay(string group)
     /// <summary>The member id, by the name of the topic in a classic group, and by its id in a consumer group.</summary>
     private readonly Dictionary<TopicPartition, string> _owners = [];
 
-    /// <summary>Null unless the record moves an offset of the group.</summary>
+    /// <summary>Applies a record, and returns the change if it moves an offset of the group.</summary>
     public OffsetChange? Apply(ConsumedRecord record)
     {
         var key = GroupRecordFrame.ReadKey(record.Key, out _);

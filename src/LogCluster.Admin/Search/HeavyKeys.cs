@@ -8,7 +8,7 @@ public static class HeavyKeys
     private const int SampledRecordsMax = 20_000;
     private const int KeysMax = 10;
 
-    /// <summary>Heaviest first. Records without a key count in the shares, but are not listed.</summary>
+    /// <summary>Estimates the most frequent keys, heaviest first. Records without a key count in the shares, but are not listed.</summary>
     /// <param name="recordCounts">How many of the last records of each partition the estimate is about.</param>
     public static async Task<List<HeavyKey>> FindAsync(
         AdminClient admin,

@@ -21,7 +21,7 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
     /// <summary>The share of each of so many partitions in a page.</summary>
     public static int ShareOf(int partitionCount) => Math.Max(ShareMin, UsualRecords / Math.Max(1, partitionCount));
 
-    /// <summary>Also reads open and aborted transactions. An offset outside its log stands for the nearer end.</summary>
+    /// <summary>Reads one page, including open and aborted transactions. An offset outside its log stands for the nearer end.</summary>
     /// <param name="staysAtEnd">Skips records that do not fit, to follow a fast topic.</param>
     public static async Task<RecordPage> ReadAsync(
         AdminClient admin,

@@ -30,7 +30,7 @@ public sealed class RecordSearch
             || id.Partition == Crc32.HashToUInt32(key) % topic.Partitions.Count
         );
 
-    /// <summary>It also finds the records of open and aborted transactions. Null positions mean the start and the end.</summary>
+    /// <summary>Opens a search, which includes open and aborted transactions. Null positions mean the start and the end.</summary>
     public static async Task<RecordSearch> OpenAsync(
         AdminClient admin,
         IReadOnlyCollection<TopicPartition> partitions,
@@ -39,7 +39,7 @@ public sealed class RecordSearch
         OffsetPosition? to = null
     ) => new(await admin.Records.OpenAsync(partitions, from, to, isCommittedOnly: false), filter);
 
-    /// <summary>In the order of each partition.</summary>
+    /// <summary>Returns the matching records, in the order of each partition.</summary>
     /// <param name="onRead">Called for each record, also if it does not match.</param>
     public async IAsyncEnumerable<ConsumedRecord> FindAsync(Action onRead, [EnumeratorCancellation] CancellationToken cancellation)
     {
@@ -56,7 +56,7 @@ public sealed class RecordSearch
 /// <summary>Conditions that a record must all meet. Null and empty ones match every record. Immutable.</summary>
 public sealed record RecordFilter
 {
-    /// <summary>Those of our exchanges, Wolverine and Spring, MassTransit and Brighter, CloudEvents, and CAP.</summary>
+    /// <summary>The id headers of our exchanges, Wolverine and Spring, MassTransit and Brighter, CloudEvents, and CAP.</summary>
     private static readonly HashSet<string> IdHeaders = new(StringComparer.OrdinalIgnoreCase)
     {
         QueueHeaders.MessageId,

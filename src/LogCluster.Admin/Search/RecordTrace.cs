@@ -15,7 +15,7 @@ namespace LogCluster.Admin.Search;
 /// </summary>
 public sealed class RecordTrace(AdminClient admin, CancellationToken cancellation)
 {
-    /// <summary>A schedule makes copies without an end.</summary>
+    /// <summary>The most copies to follow, because a schedule makes copies without an end.</summary>
     private const int CopiesMax = 20;
 
     private const int PendingMax = 1_000;
@@ -118,7 +118,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
         }
     }
 
-    /// <summary>Compaction removes the older states, and with them the attempts of records that are done.</summary>
+    /// <summary>Adds the delivery attempts of a share group, as far as compaction has left its states.</summary>
     private async Task<TraceStep.Read> WithDeliveriesAsync(TraceStep.Read step)
     {
         const sbyte Available = 0;

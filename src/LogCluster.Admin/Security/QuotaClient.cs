@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Security;
 /// <summary>Lists and changes the quotas of clients (KIP-546).</summary>
 public sealed class QuotaClient(Cluster cluster)
 {
-    /// <summary>In the order of the entities and keys.</summary>
+    /// <summary>Lists all quotas, in the order of their entities and keys.</summary>
     public async Task<IReadOnlyList<Quota>> ListAsync()
     {
         using var response = await (await cluster.AnyAsync()).SendAsync(new DescribeClientQuotasRequest());

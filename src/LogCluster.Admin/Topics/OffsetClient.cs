@@ -35,9 +35,7 @@ public sealed class OffsetClient(Cluster cluster)
         return found;
     }
 
-    /// <summary>
-    /// The same for a display: it omits partitions without a leader, and those whose leader does not respond at once, and notes the gap.
-    /// </summary>
+    /// <summary>Finds offsets for a display: it omits partitions whose leader is missing or slow, and notes the gap.</summary>
     public async Task<SortedDictionary<TopicPartition, ListedOffset>> FindKnownAsync(
         IEnumerable<PartitionPlace> places,
         long timestamp,

@@ -201,7 +201,7 @@ public sealed record OpenTransaction(
     double? IdleSeconds
 )
 {
-    /// <summary>Null when its coordinator does not know that it has this partition.</summary>
+    /// <summary>The coordinator's view of the transaction; null if that does not include this partition.</summary>
     public TransactionInfo? Known { get; init; }
 
     public string? TransactionalId => Known?.Id;

@@ -203,16 +203,16 @@ public sealed record TransactionInfo(
     /// <summary>States in which read_committed consumers wait for the end of the transaction.</summary>
     public static readonly string[] OpenStates = [Ongoing, "PrepareCommit", "PrepareAbort"];
 
-    /// <summary>Null when no transaction is open.</summary>
+    /// <summary>How long the transaction has been open; null if none is.</summary>
     public double? OpenSeconds { get; init; }
 }
 
-/// <summary>What waits in a partition for the end of a transaction.</summary>
+/// <summary>The records of a partition that read_committed consumers cannot read until a transaction ends.</summary>
 public readonly record struct WaitingRecords(long LastStableOffset, long Count);
 
 internal static class Age
 {
-    /// <summary>Never negative, although clocks differ. Null for -1, which means that there is no timestamp.</summary>
+    /// <summary>Returns the age of a timestamp, which is never negative although clocks differ; null for -1.</summary>
     public static double? SecondsSince(long timestampMs, TimeProvider time) =>
         timestampMs < 0 ? null : Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - timestampMs) / 1000.0;
 }

@@ -160,9 +160,7 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         }
     }
 
-    /// <summary>
-    /// Without the marker of a clean stop the next start checks the logs, and the controllers do not count on records that are gone.
-    /// </summary>
+    /// <summary>Removes the marker of a clean stop, so that the next start checks the logs and is not trusted with lost records.</summary>
     private void RemoveMarker() => CleanShutdownMarker.Delete(PosixDisk.Instance, directory);
 
     private static string NameAside(string path)
@@ -178,6 +176,6 @@ internal sealed class DirectoryRepair(string directory, bool executes)
 /// <param name="LostCount">Offsets whose records are gone.</param>
 internal sealed record RepairStep(string FilePath, long? Offset, long LostCount, string What)
 {
-    /// <summary>The fault stays.</summary>
+    /// <summary>Whether the repair leaves this fault as it is.</summary>
     public bool IsLeft { get; init; }
 }

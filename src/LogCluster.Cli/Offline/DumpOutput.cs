@@ -66,7 +66,7 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
     }
 }
 
-/// <summary>What a dump contains.</summary>
+/// <summary>The parts of a segment that a dump shows.</summary>
 /// <param name="WithRecords">Records instead of batches.</param>
 /// <param name="WithDecoded">In JSON, also the decoded records of internal topics.</param>
 /// <param name="WithControl">In JSON and CSV, also control records.</param>

@@ -163,7 +163,7 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
 /// <summary>The batches and abort markers of a segment.</summary>
 internal sealed record CheckedSegment(DataFile File, long SizeBytes)
 {
-    /// <summary>In ascending order of position and offset.</summary>
+    /// <summary>The batches of the segment, in ascending order of position and offset.</summary>
     public List<BatchPlace> Batches { get; } = [];
 
     /// <summary>Producer and offset of each abort marker, and whether the log has records of its transaction.</summary>

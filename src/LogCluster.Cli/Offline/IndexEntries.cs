@@ -34,7 +34,7 @@ internal static class IndexEntries
         }
     }
 
-    /// <summary>Null for an entry of an unknown version.</summary>
+    /// <summary>Reads a transaction index. An entry of an unknown version is null.</summary>
     public static IEnumerable<AbortedTransaction?> Transactions(byte[] file)
     {
         for (var at = 0; at + AbortedTransaction.EntryBytes <= file.Length; at += AbortedTransaction.EntryBytes)

@@ -134,7 +134,7 @@ internal sealed record DecodedRecord(string Type)
     /// <summary>The generated message of the key, if the topic has one.</summary>
     public object? Key { get; init; }
 
-    /// <summary>Null for a tombstone.</summary>
+    /// <summary>The decoded value; null for a tombstone.</summary>
     public object? Value { get; init; }
 
     public string? Fault { get; init; }

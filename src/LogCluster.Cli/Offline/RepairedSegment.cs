@@ -49,7 +49,7 @@ internal sealed class RepairedSegment
             AddStep(0, "removed: an incomplete batch at the end");
     }
 
-    /// <summary>None for a sound segment.</summary>
+    /// <summary>The steps that repair the segment; none if it is sound.</summary>
     public List<RepairStep> Steps { get; } = [];
 
     public void WriteTo(IDiskFile target)
@@ -211,7 +211,7 @@ internal readonly record struct SegmentPart(int From, int To, byte[]? Added)
     }
 }
 
-/// <summary>What a repair knows of a log beside its batches.</summary>
+/// <summary>The facts about a log that a repair takes from files other than its segments.</summary>
 /// <param name="EndOffset">The checkpoints say that the log had all offsets below it.</param>
 /// <param name="MayHaveGaps">The log was compacted.</param>
 internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset, bool MayHaveGaps)

@@ -34,7 +34,7 @@ internal static class SmallFileCheck
             report.Add(path, "has no topic id");
     }
 
-    /// <summary>Empty if the file is missing, which only makes a start slower.</summary>
+    /// <summary>Reads a checkpoint of offsets. A missing file has none, which only makes a start slower.</summary>
     public static SortedDictionary<TopicPartition, long> Offsets(string path, VerifyReport report)
     {
         if (!File.Exists(path))

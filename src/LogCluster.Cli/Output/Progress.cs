@@ -27,7 +27,7 @@ internal sealed class Progress : IDisposable
             _timer = new Timer(_ => Show(), null, Delay, Interval);
     }
 
-    /// <summary><paramref name="total"/> is the final count, if it is known.</summary>
+    /// <summary>Starts to show a count. <paramref name="total"/> is its final value, if that is known.</summary>
     public static Progress Start(string unit, long? total = null) => new(unit, total);
 
     public void Add(long count) => Interlocked.Add(ref _count, count);

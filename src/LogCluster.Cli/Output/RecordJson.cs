@@ -37,7 +37,7 @@ internal static class RecordJson
         json.WriteEndObject();
     }
 
-    /// <summary>Only "value" is required. Throws <see cref="FormatException"/> with the end of a sentence about the line.</summary>
+    /// <summary>Parses a line, which needs only "value". Throws <see cref="FormatException"/> with the end of a sentence.</summary>
     public static InputRecord Read(byte[] line, BytesInJson bytes)
     {
         try

@@ -1,6 +1,6 @@
 namespace LogCluster.Cli.Output;
 
-/// <summary>What a colour says in a table.</summary>
+/// <summary>The meaning of a colour in a table.</summary>
 internal enum Tone
 {
     Plain,

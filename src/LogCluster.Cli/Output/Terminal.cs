@@ -2,16 +2,16 @@ using System.Text;
 
 namespace LogCluster.Cli.Output;
 
-/// <summary>What the terminal can show.</summary>
+/// <summary>Adapts the output to a terminal or a pipe.</summary>
 internal static class Terminal
 {
-    /// <summary>False for pipes, for TERM=dumb, and when the user wants none (https://no-color.org).</summary>
+    /// <summary>Whether to use colours: not in pipes, with TERM=dumb, or if the user wants none (https://no-color.org).</summary>
     public static bool HasColours { get; } =
         !Console.IsOutputRedirected
         && string.IsNullOrEmpty(Environment.GetEnvironmentVariable("NO_COLOR"))
         && Environment.GetEnvironmentVariable("TERM") is not (null or "" or "dumb");
 
-    /// <summary>A pipe or a file gets the text as it is.</summary>
+    /// <summary>Escapes control characters for a terminal. A pipe or a file gets the text as it is.</summary>
     public static string ForStdout(string text) => Console.IsOutputRedirected ? text : SafeText.Escape(text, keepsLines: true);
 
     /// <inheritdoc cref="ForStdout(string)"/>

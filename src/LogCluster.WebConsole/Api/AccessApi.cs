@@ -4,7 +4,7 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>Users, ACLs and quotas.</summary>
+/// <summary>Lists and changes users, ACLs and quotas.</summary>
 internal static class AccessApi
 {
     public static void Map(RouteGroupBuilder api)
@@ -78,5 +78,5 @@ internal static class AccessApi
 
 public sealed record UserRow(string Name, string[] Mechanisms);
 
-/// <summary>An empty name stands for each one without a quota of its own.</summary>
+/// <summary>One quota. An empty name stands for each user, client or address without a quota of its own.</summary>
 public sealed record QuotaRow(string? User, string? ClientId, string? Ip, string Key, double? Rate);

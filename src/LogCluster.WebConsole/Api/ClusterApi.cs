@@ -6,7 +6,7 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>Health, nodes and traffic.</summary>
+/// <summary>Serves the overview: health, nodes and traffic.</summary>
 internal static class ClusterApi
 {
     private const int PointsMax = 180;
@@ -104,10 +104,10 @@ internal static class ClusterApi
     }
 }
 
-/// <summary>One check. It is denied if the user lacks the rights to make it.</summary>
+/// <summary>The result of one health check. It is denied if the user lacks the rights to make it.</summary>
 public sealed record CheckRow(string Area, bool IsHealthy, bool IsDenied, string[] Details, string[] Warnings);
 
-/// <summary>There are no voters while the controllers have no leader.</summary>
+/// <summary>The brokers and the voters of the quorum. There are no voters while no controller leads.</summary>
 public sealed record NodeList(BrokerRow[] Brokers, VoterRow[] Voters);
 
 public sealed record BrokerRow(int Id, string Address, string? Rack, bool IsFenced, bool Responds, DiskRow[] Disks);
@@ -116,7 +116,7 @@ public sealed record DiskRow(string Path, bool HasFailed, int Replicas, long Log
 
 public sealed record VoterRow(int Id, bool IsLeader, long? LagRecords, double? SilenceSeconds);
 
-/// <summary>All brokers together. The latency is that of produce requests inside a broker; null without any.</summary>
+/// <summary>The traffic of all brokers at one time. The latency is that of produce requests inside a broker; null without any.</summary>
 public sealed record TrafficPoint(
     long AtMs,
     double RecordsPerSecond,

@@ -33,10 +33,10 @@ internal static class ConsoleApi
     }
 }
 
-/// <summary>The user is null before the login.</summary>
+/// <summary>How the console logs in, and the user of this session; null before the login.</summary>
 public sealed record LoginState(LoginKind Kind, string? User);
 
-/// <summary>A token is a password with an empty user.</summary>
+/// <summary>The user and password of a login. A token is a password with an empty user.</summary>
 public sealed record Credentials(string User, string Password);
 
 [JsonSourceGenerationOptions(

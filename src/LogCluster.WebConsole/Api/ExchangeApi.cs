@@ -43,7 +43,7 @@ internal static class ExchangeApi
         });
 }
 
-/// <summary>A binding is TOPIC or TOPIC:PATTERN. Side topics take unrouted messages, dead letters and check-backs.</summary>
+/// <summary>An exchange with its bindings, each TOPIC or TOPIC:PATTERN, and its alternate, dead-letter and check-back topics.</summary>
 public sealed record ExchangeRow(string Name, string Type, string[] Bindings, string[] SideTopics);
 
 public sealed record ExchangeDetails(ExchangeRow Exchange, ExchangeStatus Status);

@@ -147,7 +147,7 @@ internal static class GroupApi
         });
 }
 
-/// <summary>The type is classic, consumer, streams or share.</summary>
+/// <summary>A group with its lag and its verdict. The type is classic, consumer, streams or share.</summary>
 public sealed record GroupRow(
     string Name,
     string Type,
@@ -162,12 +162,12 @@ public sealed record GroupRow(
     string? NextCommand
 );
 
-/// <summary>On Apache Kafka, IsHeld is null and there is no past.</summary>
+/// <summary>The page of one group. On Apache Kafka, IsHeld is null and there is no past.</summary>
 public sealed record GroupDetails(GroupRow Group, bool? IsHeld, MemberRow[] Members, LagRow[] Partitions, LagPoint[] Past);
 
 public sealed record MemberRow(string Id, string Client, string Host, string[] Partitions);
 
-/// <summary>Only a queue has the last three counts.</summary>
+/// <summary>The lag of a group in one partition. Only a queue has the last three counts.</summary>
 public sealed record LagRow(
     string Topic,
     int Partition,

@@ -163,7 +163,7 @@ internal static class RecordApi
     private static byte[]? Cut(byte[]? bytes, int max) => bytes?.Length > max ? bytes[..max] : bytes;
 }
 
-/// <summary>From is a position as in logctl; without it the newest records. In is anywhere, key, id, header or field.</summary>
+/// <summary>A search. From is a position as in logctl, by default the newest records. In is anywhere, key, id, header or field.</summary>
 public sealed record RecordQuery(
     string? From = null,
     int? Partition = null,
@@ -173,7 +173,7 @@ public sealed record RecordQuery(
     Dictionary<int, long>? Cursor = null
 );
 
-/// <summary>The records have only their first bytes, and no headers.</summary>
+/// <summary>One step of a search. Its records have only their first bytes, and no headers.</summary>
 public sealed record RecordList(RecordRow[] Records, Dictionary<int, long> Cursor, long ReadCount, long LeftCount);
 
 public sealed record RecordRow(
@@ -190,7 +190,7 @@ public sealed record RecordRow(
 
 public sealed record Header(string Name, byte[]? Value);
 
-/// <summary>Without a partition the key chooses it, as in Java's producer.</summary>
+/// <summary>A record to produce. Without a partition the key chooses one, as in Java's producer.</summary>
 public sealed record NewRecord(byte[]? Key, byte[]? Value, Header[] Headers, int? Partition = null);
 
 public sealed record TraceRow(string Topic, int Partition, long Offset, string Event, string Details);

@@ -5,10 +5,10 @@ using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>One topic: its partitions, its settings, and its end.</summary>
+/// <summary>Creates, describes, configures, trims and deletes one topic.</summary>
 internal static class TopicApi
 {
-    /// <summary>DYNAMIC_TOPIC_CONFIG in DescribeConfigs.</summary>
+    /// <summary>The source that DescribeConfigs reports for a topic's own setting: DYNAMIC_TOPIC_CONFIG.</summary>
     private const sbyte OwnSource = 1;
 
     public static void Map(RouteGroupBuilder api)
@@ -109,12 +109,12 @@ internal static class TopicApi
         });
 }
 
-/// <summary>Null stands for the default of the cluster.</summary>
+/// <summary>A topic to create. Null stands for the default of the cluster.</summary>
 public sealed record NewTopic(string Name, int? Partitions = null, short? Replicas = null, Dictionary<string, string>? Config = null);
 
 public sealed record TopicDetails(string Id, long? Records, long? Bytes, PartitionRow[] Partitions);
 
-/// <summary>The leader is -1 if there is none.</summary>
+/// <summary>The replicas and the log of one partition. The leader is -1 if there is none.</summary>
 public sealed record PartitionRow(
     int Partition,
     int Leader,

@@ -44,7 +44,7 @@ internal static class TopicListApi
         );
     }
 
-    /// <summary>The rows are in the order of their names already.</summary>
+    /// <summary>Returns the key to sort by. Names need none, because the rows are in their order already.</summary>
     private static Func<TopicRow, double?> KeyOf(string column) =>
         column switch
         {
@@ -95,10 +95,10 @@ internal static class TopicListApi
     private sealed record Reading(long AtMs, Dictionary<(string, Uuid), long?> Written, List<TopicRow> Rows);
 }
 
-/// <summary>Count and rate are those of all topics that match.</summary>
+/// <summary>One page of the topic list. Count and rate are those of all topics that match.</summary>
 public sealed record TopicPage(TopicRow[] Rows, int Count, double? Rate);
 
-/// <summary>The rate is in records a second since the last reading, and the lag is that of the slowest group. Null means unknown.</summary>
+/// <summary>A topic with its records a second since the last reading, and the lag of its slowest group. Null means unknown.</summary>
 public sealed record TopicRow(
     string Name,
     bool IsInternal,

@@ -6,13 +6,13 @@ namespace LogCluster.Admin.Moves.Planning;
 /// </summary>
 public static class MovePlanner
 {
-    /// <summary>Enough partitions to choose a good one from, so that a plan for many partitions takes seconds.</summary>
+    /// <summary>The most partitions to choose a move from, so that a plan for many partitions takes only seconds.</summary>
     private const int CandidatesMax = 2_000;
 
     /// <summary>A smaller difference between two disks is not worth the copying.</summary>
     private const long UnevenBytesMin = 1_000_000_000;
 
-    /// <summary>The same as a part of what a broker has on average.</summary>
+    /// <summary>The smallest difference worth a move, as a part of a broker's average bytes.</summary>
     private const double UnevenShareMin = 0.2;
 
     /// <summary>Why these brokers cannot leave without a loss, in one sentence; null if they can.</summary>

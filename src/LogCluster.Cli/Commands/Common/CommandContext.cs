@@ -99,7 +99,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     /// <summary>Says in one sentence what the output does not have because part of the cluster is down. False if it is complete.</summary>
     public bool ReportGaps() => Report("This is incomplete: ");
 
-    /// <summary>The same after a change that is complete.</summary>
+    /// <summary>Says after a complete change that part of the cluster is down.</summary>
     public void NoteGaps() => Report("Note: ");
 
     private bool Report(string introduction)
@@ -155,7 +155,7 @@ internal sealed class LogctlCommand(string name, string description, params stri
 {
     public IReadOnlyList<string> Examples { get; } = examples;
 
-    /// <summary>What people often look for when they mistype this command; null for nothing.</summary>
+    /// <summary>A hint at the command that people often mean when they mistype this one; null for none.</summary>
     public string? Hint { get; set; }
 
     /// <summary>Runs <paramref name="action"/>, whose result is the exit code. It is 1 if the output is incomplete.</summary>

@@ -133,7 +133,7 @@ internal static class Bootstrap
     private static Exception Mistake(string message, bool isCommandLine) =>
         isCommandLine ? new WrongCommandLineException(message) : new LogctlException(message);
 
-    /// <summary>HOST, HOST:PORT, [IPv6] or [IPv6]:PORT.</summary>
+    /// <summary>Parses HOST, HOST:PORT, [IPv6] or [IPv6]:PORT; null for anything else.</summary>
     private static PeerAddress? TryParse(string entry)
     {
         var colon = entry.EndsWith(']') ? -1 : entry.LastIndexOf(':');

@@ -26,7 +26,7 @@ internal sealed class ContextFile(string path)
 
     public string? Current { get; set; }
 
-    /// <summary>In XDG_CONFIG_HOME, or in ~/.config without it.</summary>
+    /// <summary>The usual file of contexts, in XDG_CONFIG_HOME or else in ~/.config.</summary>
     public static string DefaultPath
     {
         get
@@ -41,7 +41,7 @@ internal sealed class ContextFile(string path)
     /// <summary>The value of --context or LOGCLUSTER_CONTEXT is a file or the name of a context. Names have no slash.</summary>
     public static bool IsFile(string value) => value.Contains('/', StringComparison.Ordinal) || File.Exists(value);
 
-    /// <summary>Empty if there is no such file.</summary>
+    /// <summary>Reads a file of contexts. A missing file has none.</summary>
     public static ContextFile Read(string path)
     {
         var file = new ContextFile(path);
@@ -71,7 +71,7 @@ internal sealed class ContextFile(string path)
         return file;
     }
 
-    /// <summary>Null selects the current context.</summary>
+    /// <summary>Returns the addresses of a context; null selects the current one.</summary>
     public string AddressesOf(string? name)
     {
         if ((name ?? Current) is not { } wanted)

@@ -40,7 +40,7 @@ internal static class TopicSelection
         return (text[..colon], partitions);
     }
 
-    /// <summary>An empty selection contains everything.</summary>
+    /// <summary>Checks whether a partition is selected. An empty selection contains all.</summary>
     public static bool Contains(IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected, TopicPartition partition) =>
         selected.Count == 0
         || selected.Any(entry =>
@@ -79,7 +79,7 @@ internal static class TopicSelection
         return found;
     }
 
-    /// <summary>Null if the text cannot be the name of a partition.</summary>
+    /// <summary>Parses a partition as logs print it, <c>orders-0</c>; null for other text.</summary>
     private static TopicPartition? AsPartition(string text) =>
         text.LastIndexOf('-') is var dash and > 0
         && int.TryParse(text.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var partition)
@@ -87,7 +87,7 @@ internal static class TopicSelection
             : null;
 }
 
-/// <summary><c>--if-exists</c></summary>
+/// <summary><c>--if-exists</c>: lets a command pass over topics that do not exist.</summary>
 internal static class IfExistsOption
 {
     public static Option<bool> Create() => new("--if-exists") { Description = "Passes over topics that do not exist." };

@@ -62,10 +62,10 @@ internal static class WatchOption
     }
 }
 
-/// <summary><c>--wait DURATION</c></summary>
+/// <summary><c>--wait DURATION</c>: lets a command retry while brokers start.</summary>
 internal static class WaitOption
 {
-    /// <summary>A number without a unit means seconds.</summary>
+    /// <summary>Parses the duration. A number without a unit means seconds.</summary>
     public static TimeSpan Parse(string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
             ? TimeSpan.FromSeconds(seconds)

@@ -48,7 +48,7 @@ internal static class ConsoleCommand
         });
     }
 
-    /// <summary>Other users of this machine reach loopback, too, and must not borrow this identity.</summary>
+    /// <summary>A login by a random token, because other users of this machine reach loopback, too.</summary>
     private sealed class TokenLogin(ClusterAccess access) : IHttpLogin, IConsoleAccess
     {
         public string Token { get; } = $"{Guid.NewGuid():N}";

@@ -12,7 +12,7 @@ namespace LogCluster.Cli.Commands.Diagnosis;
 /// </summary>
 internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
 {
-    /// <summary>Enough that a part which waits for a missing controller does not hold up the others.</summary>
+    /// <summary>The most parts that run at once, so that one which waits for a missing controller does not hold up the others.</summary>
     private const int AtOnceMax = 8;
 
     private static readonly TimeSpan ControllerPatience = TimeSpan.FromSeconds(3);

@@ -5,7 +5,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
-/// <summary><c>logctl debug</c></summary>
+/// <summary><c>logctl debug</c>: collects the state of a cluster for a bug report.</summary>
 internal static class DebugCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -57,7 +57,7 @@ internal static class DebugBundleCommand
         return bundle.Write(target);
     }
 
-    /// <summary>For a container, which may have neither a writable directory nor a program that copies files out of it.</summary>
+    /// <summary>Prints the bundle to stdout, for a container without a writable directory or a program that copies files.</summary>
     private static async Task<int> PrintAsync(CommandContext context)
     {
         if (!Console.IsOutputRedirected)

@@ -92,7 +92,7 @@ internal static class HealthCommand
         }
     }
 
-    /// <summary>For a preStop hook in an image without a shell: with an authorizer, the kubelet's own request announces nothing.</summary>
+    /// <summary>Announces a stop for a preStop hook: with an authorizer, the kubelet's own request announces nothing.</summary>
     private static async Task<int> AnnounceStopAsync(CommandContext context, int port, TimeSpan patience)
     {
         var seconds = (int)Math.Min(patience.TotalSeconds, AnnouncedSecondsMax);

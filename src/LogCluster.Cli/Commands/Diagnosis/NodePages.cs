@@ -14,7 +14,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
 {
     private const string ListenerKey = "logcluster.http.listener";
 
-    /// <summary>Every response has the id of the node in it.</summary>
+    /// <summary>The header in which each response of a node carries its id.</summary>
     private const string NodeHeader = "LogCluster-Node";
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);

@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl groups</c></summary>
+/// <summary><c>logctl groups</c>: lists, describes, diagnoses, holds and deletes groups.</summary>
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -307,7 +307,7 @@ internal static class GroupsDeleteCommand
     }
 }
 
-/// <summary><c>logctl groups hold</c> and <c>release</c>.</summary>
+/// <summary><c>logctl groups hold</c> and <c>release</c>: pause the members of a group, and let them go on.</summary>
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>

@@ -4,7 +4,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl offsets</c></summary>
+/// <summary><c>logctl offsets</c>: shows and changes the committed offsets of groups.</summary>
 internal static class OffsetsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

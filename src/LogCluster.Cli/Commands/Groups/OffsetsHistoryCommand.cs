@@ -59,7 +59,7 @@ internal static class OffsetsHistoryCommand
     }
 }
 
-/// <summary><c>logctl offsets undo</c></summary>
+/// <summary><c>logctl offsets undo</c>: takes back the last reset or deletion.</summary>
 internal static class OffsetsUndoCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl offsets peek</c>: the group does not notice it.</summary>
+/// <summary><c>logctl offsets peek</c>: prints the next records of a group, without moving it.</summary>
 internal static class OffsetsPeekCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -41,7 +41,7 @@ internal static class OffsetsPeekCommand
     }
 }
 
-/// <summary><c>logctl offsets skip</c></summary>
+/// <summary><c>logctl offsets skip</c>: moves a group past one record.</summary>
 internal static class OffsetsSkipCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -3,10 +3,10 @@ using LogCluster.Records;
 
 namespace LogCluster.Cli.Commands.Messages;
 
-/// <summary><c>--acks</c></summary>
+/// <summary><c>--acks</c>: how many replicas must have a record before it counts as written.</summary>
 internal static class AcksOption
 {
-    /// <summary>Null stands for the default.</summary>
+    /// <summary>Creates the option, whose value is null if the user does not type it.</summary>
     public static Option<short?> Create()
     {
         var option = new Option<short?>("--acks")
@@ -34,7 +34,7 @@ internal static class AcksOption
     }
 }
 
-/// <summary><c>--codec</c></summary>
+/// <summary><c>--codec</c>: the compression of the batches that a command writes.</summary>
 internal static class CodecOption
 {
     private const string Names = "none|gzip|snappy|lz4|zstd";

@@ -133,7 +133,7 @@ internal static class ProduceCommand
             yield return line;
     }
 
-    /// <summary>For a person who wonders whether and where the records arrived.</summary>
+    /// <summary>Says in one line how many records arrived, and where.</summary>
     private static string Receipt(string topic, IReadOnlyDictionary<int, ProducedRange> produced)
     {
         var records = produced.Values.Sum(range => range.Records);

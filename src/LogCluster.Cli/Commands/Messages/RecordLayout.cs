@@ -17,7 +17,7 @@ internal sealed record RecordLayout(
     long? FixedTimestampMs
 )
 {
-    /// <summary>Null unless each line is a record in JSON.</summary>
+    /// <summary>How lines in JSON encode their bytes; null for lines of text.</summary>
     private BytesInJson? Json { get; init; }
 
     private string? SeparatorText { get; init; }

@@ -8,7 +8,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Moves;
 
-/// <summary><c>logctl partitions</c></summary>
+/// <summary><c>logctl partitions</c>: moves partitions between brokers, and elects their leaders.</summary>
 internal static class PartitionsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

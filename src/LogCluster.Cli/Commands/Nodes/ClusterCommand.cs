@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
-/// <summary><c>logctl cluster</c></summary>
+/// <summary><c>logctl cluster</c>: describes the nodes of a cluster, and takes them out of it.</summary>
 internal static class ClusterCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

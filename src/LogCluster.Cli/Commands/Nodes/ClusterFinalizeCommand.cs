@@ -12,7 +12,7 @@ namespace LogCluster.Cli.Commands.Nodes;
 /// </summary>
 internal static class ClusterFinalizeCommand
 {
-    /// <summary>It moves the list of controllers from the configuration into the log, which is a decision of its own (KIP-853).</summary>
+    /// <summary>The feature that moves the list of controllers into the log, which is a decision of its own (KIP-853).</summary>
     private const string KRaftVersion = "kraft.version";
 
     public static LogctlCommand Create(CommonOptions common)

@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Commands.Nodes;
 /// </summary>
 internal static class ClusterForgetCommand
 {
-    /// <summary>Every running node fetches the metadata log at least twice a second.</summary>
+    /// <summary>After this silence a node counts as stopped: a running one fetches the metadata log twice a second.</summary>
     private const long SilenceMsMin = 3_000;
 
     public static LogctlCommand Create(CommonOptions common)

@@ -32,7 +32,7 @@ internal sealed class NodeSelection
         command.Options.Add(_ifRunning);
     }
 
-    /// <summary>Empty if there is nothing to do; the user knows the reason then.</summary>
+    /// <summary>Returns the selected nodes. If there is nothing to do, it prints the reason and returns none.</summary>
     /// <param name="mustExist">Fails for a single id that the cluster does not know. Otherwise it may be a node that left before.</param>
     public async Task<IReadOnlySet<int>> ResolveAsync(CommandContext context, bool mustExist = false)
     {

@@ -6,7 +6,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
-/// <summary><c>logctl quorum</c></summary>
+/// <summary><c>logctl quorum</c>: describes the controllers, and changes the voters.</summary>
 internal static class QuorumCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -80,7 +80,7 @@ internal static class QuorumDescribeCommand
         }
     }
 
-    /// <summary>Only the leader knows the offsets. Without one, whether each controller responds is the whole story.</summary>
+    /// <summary>Shows only whether each controller responds, because the offsets are unknown without a leader.</summary>
     private static async Task ShowWithoutLeaderAsync(CommandContext context)
     {
         var controllers = await context.Admin.Controllers.ProbeAsync();

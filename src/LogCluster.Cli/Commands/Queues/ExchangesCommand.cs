@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl exchanges</c></summary>
+/// <summary><c>logctl exchanges</c>: creates and inspects exchanges, and cancels their messages.</summary>
 internal static class ExchangesCommand
 {
     private const string BindingHelp =

@@ -6,7 +6,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Cli.Commands.Security;
 
-/// <summary><c>logctl acls</c></summary>
+/// <summary><c>logctl acls</c>: lists, adds, deletes and checks ACLs.</summary>
 internal static class AclsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -199,7 +199,7 @@ internal sealed class AclArguments
     private static string WordsOf<T>()
         where T : struct, Enum => string.Join(", ", ValuesOf<T>().Select(AclWords.Of));
 
-    /// <summary>Also accepts Kafka's spellings: DescribeConfigs and DESCRIBE_CONFIGS.</summary>
+    /// <summary>Parses the name of an enum, also in Kafka's spellings: DescribeConfigs and DESCRIBE_CONFIGS.</summary>
     public static T Parse<T>(string word, string kind)
         where T : struct, Enum =>
         Enum.TryParse<T>(string.Concat(word.Where(char.IsLetter)), ignoreCase: true, out var value) && ValuesOf<T>().Contains(value)

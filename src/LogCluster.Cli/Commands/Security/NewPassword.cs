@@ -20,7 +20,7 @@ internal sealed class NewPassword
 
     public Option<bool> Generated { get; } = new("--generate") { Description = "Makes a password, and shows it this once." };
 
-    /// <summary>128 bits, in characters that no file format has to escape.</summary>
+    /// <summary>Generates a password of 128 bits, in characters that no file format has to escape.</summary>
     public static string Generate() => RandomNumberGenerator.GetHexString(32, lowercase: true);
 
     /// <summary>The end of the line is no part of the password.</summary>

@@ -6,7 +6,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Cli.Commands.Security;
 
-/// <summary><c>logctl quotas</c></summary>
+/// <summary><c>logctl quotas</c>: lists and sets the quotas of users, client ids and addresses.</summary>
 internal static class QuotasCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -78,7 +78,7 @@ internal sealed class RateOptions
 {
     private readonly List<(string Key, Option<string?> Option)> _options = [];
 
-    /// <summary>Adds them to the command.</summary>
+    /// <summary>Adds the options to the command.</summary>
     public RateOptions(Command command, bool hasConnections)
     {
         Add(QuotaKeys.Produce, "--produce", "Bytes written in a second, such as 10MB.");
@@ -95,7 +95,7 @@ internal sealed class RateOptions
         }
     }
 
-    /// <summary>Those that were typed; a null rate stands for none.</summary>
+    /// <summary>Returns the rates that the user has typed. A null rate removes the quota.</summary>
     public List<(string Key, double? Rate)> Read(CommandContext context) =>
         [
             .. _options

@@ -94,7 +94,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             logcluster.initial.scram.users={credentials}
             """;
 
-    /// <summary>Escaped for a properties file, which Java reads as Latin-1.</summary>
+    /// <summary>Returns the path of a file, escaped for a properties file, which Java reads as Latin-1.</summary>
     private string PathOf(string name) =>
         string.Concat(Path.Combine(root, name).Select(letter => letter is < ' ' or > '~' or '\\' ? $"\\u{(int)letter:x4}" : $"{letter}"));
 
@@ -102,5 +102,5 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
         string.Join(',', hosts.Select(host => host.Contains(':', StringComparison.Ordinal) ? $"[{host}]:{port}" : $"{host}:{port}"));
 }
 
-/// <summary>Unless it is public, only its owner may read it.</summary>
+/// <summary>A generated file of a secure cluster. Only its owner may read it, unless it is public.</summary>
 internal sealed record ClusterFile(string Name, string Purpose, string Content, bool IsPublic = false);

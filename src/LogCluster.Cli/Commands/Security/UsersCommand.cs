@@ -4,7 +4,7 @@ using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Security;
 
-/// <summary><c>logctl users</c>: those that log in with SCRAM.</summary>
+/// <summary><c>logctl users</c>: administers the users that log in with SCRAM.</summary>
 internal static class UsersCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>

@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Settings;
 
-/// <summary><c>logctl config</c></summary>
+/// <summary><c>logctl config</c>: shows and changes the settings of topics, brokers and groups.</summary>
 internal static class ConfigCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -24,7 +24,7 @@ internal static class ConfigCommand
 /// <summary><c>logctl config describe</c>: one row for each key, with the source of its value.</summary>
 internal static class ConfigDescribeCommand
 {
-    /// <summary>The number in DescribeConfigs.</summary>
+    /// <summary>The source that DescribeConfigs reports for a default value.</summary>
     private const sbyte DefaultSource = 5;
 
     private static readonly string[] Sources =
@@ -124,7 +124,7 @@ internal static class ConfigDescribeCommand
     private static string Name(string[] names, sbyte number) => number >= 0 && number < names.Length ? names[number] : $"{number}";
 }
 
-/// <summary><c>logctl config alter</c></summary>
+/// <summary><c>logctl config alter</c>: changes single keys, and keeps the others.</summary>
 internal static class ConfigAlterCommand
 {
     public static LogctlCommand Create(CommonOptions common)

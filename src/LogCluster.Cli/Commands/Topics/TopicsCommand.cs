@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Topics;
 
-/// <summary><c>logctl topics</c></summary>
+/// <summary><c>logctl topics</c>: the commands that show and change topics.</summary>
 internal static class TopicsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -195,7 +195,7 @@ internal static class OffsetTime
     public const string Help =
         "latest (-1), earliest (-2), max-timestamp (-3), a time (2026-01-31T12:00:00Z, or ms since 1970), or a duration before now (2h30m)";
 
-    /// <summary>A timestamp for ListOffsets.</summary>
+    /// <summary>Parses the option into a timestamp for ListOffsets.</summary>
     public static long Parse(string text) =>
         text switch
         {

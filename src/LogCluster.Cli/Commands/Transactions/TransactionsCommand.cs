@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Transactions;
 
-/// <summary><c>logctl txn</c></summary>
+/// <summary><c>logctl txn</c>: lists, describes and aborts transactions.</summary>
 internal static class TransactionsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
@@ -18,7 +18,7 @@ internal static class TransactionsCommand
             TransactionsFindHangingCommand.Create(common),
         };
 
-    /// <summary>In yellow after the timeout, when the coordinator should have aborted it.</summary>
+    /// <summary>Shows how long a transaction has been open, in yellow once the coordinator should have aborted it.</summary>
     public static Shown ShowAge(TransactionInfo transaction) =>
         Shown.Seconds(transaction.OpenSeconds, transaction.OpenSeconds * 1000 > transaction.TimeoutMs ? Tone.Warning : Tone.Plain);
 }
@@ -88,7 +88,7 @@ internal static class TransactionsListCommand
         });
     }
 
-    /// <summary>Null when the offsets of a partition are unknown, because 0 would look healthy.</summary>
+    /// <summary>Counts the records behind a transaction; null if a partition is unknown, because 0 would look healthy.</summary>
     private static long? CountWaiting(TransactionInfo transaction, SortedDictionary<TopicPartition, WaitingRecords> waiting) =>
         transaction.Partitions.All(partition => partition.Topic == CoordinatorKind.Group.Topic || waiting.ContainsKey(partition))
             ? transaction.Partitions.Sum(partition => waiting.GetValueOrDefault(partition).Count)

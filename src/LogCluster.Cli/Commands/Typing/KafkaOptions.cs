@@ -85,7 +85,7 @@ internal static class KafkaOptions
     public static string[]? FindAction(Command command, string word) =>
         Array.Find(Actions, action => action.Command == command.Name && action.Theirs == word).Ours;
 
-    /// <summary>Kafka's scripts delete and elect at once, and a script that relies on it must not go on with nothing done.</summary>
+    /// <summary>Whether Kafka's script runs this action at once. A script that relies on that must not go on with nothing done.</summary>
     public static bool ExecutesAtOnce(string action) => action is "--delete" or "--delete-offsets" or "--election-type";
 
     /// <summary>The accepted names, for suggestions.</summary>

@@ -28,7 +28,7 @@ internal static class KafkaProperties
         ("auto.offset.reset", "--from"),
     ];
 
-    /// <summary>What the console consumer prints for each property, in this order.</summary>
+    /// <summary>The template that Kafka's console consumer prints for each property, in this order.</summary>
     private static readonly (string Name, string Template)[] Printed =
     [
         ("print.timestamp", "CreateTime:%T"),

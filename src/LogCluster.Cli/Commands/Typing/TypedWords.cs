@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Commands.Typing;
 /// </summary>
 internal static class TypedWords
 {
-    /// <summary>Everything behind it is an argument, even with a leading dash.</summary>
+    /// <summary>The word after which everything is an argument, even with a leading dash.</summary>
     private const string EndOfOptions = "--";
 
     /// <summary>

@@ -9,9 +9,7 @@ internal static class WrongValue
 {
     private const int AnyNumber = 3;
 
-    /// <summary>
-    /// Null if the error is of another kind, or already has a sentence of ours, which begins with the name of the option.
-    /// </summary>
+    /// <summary>Rewords the parser's error about a value; null for another kind of error, or one that is in our words already.</summary>
     public static string? Describe(ParseError error) =>
         error.Message.StartsWith('-')
             ? null
