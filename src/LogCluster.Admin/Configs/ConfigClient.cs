@@ -13,29 +13,20 @@ public sealed class ConfigClient(Cluster cluster)
     public async Task ApplyAsync(ResourceName resource, IReadOnlyList<ConfigChange> changes, bool validateOnly)
     {
         var broker = resource.IsBroker && resource.Name.Length > 0 ? await BrokerForAsync(resource) : await cluster.ControllerAsync();
-        using var response = await broker.SendAsync(
-            new IncrementalAlterConfigsRequest
-            {
-                ValidateOnly = validateOnly,
-                Resources =
-                [
+        var request = new IncrementalAlterConfigsRequest { ValidateOnly = validateOnly };
+        request.Resources.Add(new() { ResourceType = resource.Type, ResourceName = resource.Name });
+        foreach (var (name, operation, value) in changes)
+            request
+                .Resources[0]
+                .Configs.Add(
                     new()
                     {
-                        ResourceType = resource.Type,
-                        ResourceName = resource.Name,
-                        Configs =
-                        [
-                            .. changes.Select(change => new IncrementalAlterConfigsRequest.AlterableConfig
-                            {
-                                Name = change.Name,
-                                ConfigOperation = change.Operation,
-                                Value = change.Value,
-                            }),
-                        ],
-                    },
-                ],
-            }
-        );
+                        Name = name,
+                        ConfigOperation = operation,
+                        Value = value,
+                    }
+                );
+        using var response = await broker.SendAsync(request);
         response.Body.Responses[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Responses[0].ErrorMessage);
     }
 
@@ -54,20 +45,7 @@ public sealed class ConfigClient(Cluster cluster)
         params string[] keys
     )
     {
-        using var response = await broker.SendAsync(
-            new DescribeConfigsRequest
-            {
-                Resources =
-                [
-                    new()
-                    {
-                        ResourceType = resource.Type,
-                        ResourceName = resource.Name,
-                        ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
-                    },
-                ],
-            }
-        );
+        using var response = await broker.SendAsync(Request([resource], keys));
         response.Body.Results[0].ErrorCode.ThrowIfError($"{resource}", response.Body.Results[0].ErrorMessage);
         return response.Body.Results[0].Configs;
     }
@@ -82,21 +60,7 @@ public sealed class ConfigClient(Cluster cluster)
         foreach (var some in topics.Chunk(TopicsPerRequest))
         {
             var any = await cluster.AnyAsync();
-            using var response = await any.SendAsync(
-                new DescribeConfigsRequest
-                {
-                    Resources =
-                    [
-                        .. some.Select(ResourceName.Topic)
-                            .Select(topic => new DescribeConfigsRequest.DescribeConfigsResource
-                            {
-                                ResourceType = topic.Type,
-                                ResourceName = topic.Name,
-                                ConfigurationKeys = [.. keys],
-                            }),
-                    ],
-                }
-            );
+            using var response = await any.SendAsync(Request(some.Select(ResourceName.Topic), keys));
             foreach (var result in response.Body.Results)
                 values.AddRange(
                     result
@@ -108,7 +72,23 @@ public sealed class ConfigClient(Cluster cluster)
         return values;
     }
 
-    /// <summary>Only a broker itself knows its configuration. Any broker handles all other resources.</summary>
+    /// <summary>Asks for these keys of each resource, or for all keys if none is named.</summary>
+    private static DescribeConfigsRequest Request(IEnumerable<ResourceName> resources, string[] keys)
+    {
+        var request = new DescribeConfigsRequest();
+        foreach (var (type, name) in resources)
+            request.Resources.Add(
+                new()
+                {
+                    ResourceType = type,
+                    ResourceName = name,
+                    ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
+                }
+            );
+        return request;
+    }
+
+    /// <summary>Connects to a broker that knows the resource: for a broker that broker itself, and otherwise any.</summary>
     public async Task<BrokerConnection> BrokerForAsync(ResourceName resource) =>
         resource.IsBroker && resource.Name.Length > 0
             ? await cluster.ConnectAsync(new NodeId(int.Parse(resource.Name, CultureInfo.InvariantCulture)))
@@ -130,22 +110,10 @@ public sealed class ConfigClient(Cluster cluster)
         params string[] keys
     )
     {
-        using var response = await (await BrokerForAsync(name)).SendAsync(
-            new DescribeConfigsRequest
-            {
-                IncludeSynonyms = true,
-                IncludeDocumentation = withDocumentation,
-                Resources =
-                [
-                    new()
-                    {
-                        ResourceType = name.Type,
-                        ResourceName = name.Name,
-                        ConfigurationKeys = keys.Length == 0 ? null : [.. keys],
-                    },
-                ],
-            }
-        );
+        var request = Request([name], keys);
+        request.IncludeSynonyms = true;
+        request.IncludeDocumentation = withDocumentation;
+        using var response = await (await BrokerForAsync(name)).SendAsync(request);
         var result = response.Body.Results[0];
         result.ErrorCode.ThrowIfError($"{name}", result.ErrorMessage);
         return result.Configs;

@@ -105,31 +105,16 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
         var metadata = await admin.Cluster.DescribeAsync(members.SelectMany(member => member.Topics).Distinct(StringComparer.Ordinal));
         var counts = metadata.Topics.Values.ToDictionary(topic => topic.Name, topic => topic.Partitions.Count, StringComparer.Ordinal);
         var byMember = members.ToDictionary(member => member.Member, member => member.Topics, StringComparer.Ordinal);
-        return
-        [
-            .. RangeAssignor
-                .Assign(byMember, counts)
-                .Select(member => new SyncGroupRequest.SyncGroupRequestAssignment
-                {
-                    MemberId = member.Key,
-                    Assignment = Encode(
-                        new ConsumerProtocolAssignment
-                        {
-                            AssignedPartitions =
-                            [
-                                .. member
-                                    .Value.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                                    .Select(topic => new ConsumerProtocolAssignment.TopicPartition
-                                    {
-                                        Topic = topic.Key,
-                                        Partitions = [.. topic.Select(partition => partition.Partition)],
-                                    }),
-                            ],
-                        },
-                        SubscriptionVersion
-                    ),
-                }),
-        ];
+        var assignments = new List<SyncGroupRequest.SyncGroupRequestAssignment>();
+        foreach (var (member, partitions) in RangeAssignor.Assign(byMember, counts))
+        {
+            var assignment = new ConsumerProtocolAssignment();
+            foreach (var (topic, indexes) in partitions.ByTopic())
+                assignment.AssignedPartitions.Add(new() { Topic = topic, Partitions = indexes });
+            assignments.Add(new() { MemberId = member, Assignment = Encode(assignment, SubscriptionVersion) });
+        }
+
+        return assignments;
     }
 
     private async Task<ErrorCode> SyncAsync(List<SyncGroupRequest.SyncGroupRequestAssignment> assignments)

@@ -128,41 +128,32 @@ public sealed class CommitClient(Cluster cluster)
     {
         if (offsets.Count == 0)
             return ErrorCode.None;
-        var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
+        var request = new OffsetCommitRequest
         {
-            using var response = await coordinator.SendAsync(
-                new OffsetCommitRequest
-                {
-                    GroupId = group,
-                    MemberId = memberId,
-                    GenerationIdOrMemberEpoch = generation,
-                    Topics =
-                    [
-                        .. offsets
-                            .GroupBy(entry => entry.Key.Topic, StringComparer.Ordinal)
-                            .Select(topic => new OffsetCommitRequest.OffsetCommitRequestTopic
-                            {
-                                Name = topic.Key,
-                                Partitions =
-                                [
-                                    .. topic.Select(entry => new OffsetCommitRequest.OffsetCommitRequestPartition
-                                    {
-                                        PartitionIndex = entry.Key.Partition,
-                                        CommittedOffset = entry.Value.Offset,
-                                        CommittedLeaderEpoch = entry.Value.LeaderEpoch,
-                                        CommittedMetadata = entry.Value.Metadata ?? "",
-                                    }),
-                                ],
-                            }),
-                    ],
-                },
-                VersionMax
+            GroupId = group,
+            MemberId = memberId,
+            GenerationIdOrMemberEpoch = generation,
+        };
+        foreach (var (topic, indexes) in offsets.Keys.ByTopic())
+            request.Topics.Add(
+                new() { Name = topic, Partitions = indexes.ConvertAll(index => CommitOf(index, offsets[new(topic, index)])) }
             );
+        return await cluster.Coordinators.CallAsync(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(request, VersionMax);
             var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
-            return (errors.FirstOrDefault(code => code != ErrorCode.None), null);
+            return errors.FirstOrDefault(code => code != ErrorCode.None);
         });
-        return error;
     }
+
+    private static OffsetCommitRequest.OffsetCommitRequestPartition CommitOf(int index, GroupOffset offset) =>
+        new()
+        {
+            PartitionIndex = index,
+            CommittedOffset = offset.Offset,
+            CommittedLeaderEpoch = offset.LeaderEpoch,
+            CommittedMetadata = offset.Metadata ?? "",
+        };
 
     public Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets) =>
         CommitAsync(
@@ -184,35 +175,19 @@ public sealed class CommitClient(Cluster cluster)
 
     public async Task DeleteAsync(string group, IReadOnlyCollection<TopicPartition> partitions)
     {
-        var (error, _) = await cluster.Coordinators.CallAsync<object>(group, async coordinator =>
+        var request = new OffsetDeleteRequest { GroupId = group };
+        foreach (var (topic, indexes) in partitions.ByTopic())
         {
-            using var response = await coordinator.SendAsync(
-                new OffsetDeleteRequest
-                {
-                    GroupId = group,
-                    Topics =
-                    [
-                        .. partitions
-                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new OffsetDeleteRequest.OffsetDeleteRequestTopic
-                            {
-                                Name = topic.Key,
-                                Partitions =
-                                [
-                                    .. topic.Select(partition => new OffsetDeleteRequest.OffsetDeleteRequestPartition
-                                    {
-                                        PartitionIndex = partition.Partition,
-                                    }),
-                                ],
-                            }),
-                    ],
-                }
-            );
+            request.Topics.Add(new() { Name = topic });
+            foreach (var index in indexes)
+                request.Topics[^1].Partitions.Add(new() { PartitionIndex = index });
+        }
+
+        var error = await cluster.Coordinators.CallAsync(group, async coordinator =>
+        {
+            using var response = await coordinator.SendAsync(request);
             var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);
-            return (
-                response.Body.ErrorCode != ErrorCode.None ? response.Body.ErrorCode : errors.FirstOrDefault(code => code != ErrorCode.None),
-                null
-            );
+            return errors.Prepend(response.Body.ErrorCode).FirstOrDefault(code => code != ErrorCode.None);
         });
         if (error == ErrorCode.GroupIdNotFound)
             error = await _queues.TryDeleteAsync(group, partitions);

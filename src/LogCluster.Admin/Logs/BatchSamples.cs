@@ -21,31 +21,8 @@ public sealed class BatchSamples(Cluster cluster)
         var samples = new SortedDictionary<TopicPartition, BatchSample>();
         await cluster.Leaders.ForEachAsync([.. positions.Keys.Order()], async (leader, partitions) =>
         {
-            using var response = await leader.SendAsync(
-                new FetchRequest
-                {
-                    MaxBytes = ResponseBytesMax,
-                    Topics =
-                    [
-                        .. partitions
-                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new FetchRequest.FetchTopic
-                            {
-                                Topic = topic.Key,
-                                Partitions =
-                                [
-                                    .. topic.Select(partition => new FetchRequest.FetchPartition
-                                    {
-                                        Partition = partition.Partition,
-                                        FetchOffset = positions[partition],
-                                        PartitionMaxBytes = Math.Min(SampleBytesMax, ResponseBytesMax / partitions.Count),
-                                    }),
-                                ],
-                            }),
-                    ],
-                },
-                VersionMax
-            );
+            var topics = RecordFetcher.TopicsOf(partitions, positions, Math.Min(SampleBytesMax, ResponseBytesMax / partitions.Count));
+            using var response = await leader.SendAsync(new FetchRequest { MaxBytes = ResponseBytesMax, Topics = topics }, VersionMax);
             var retries = new List<(TopicPartition, ErrorCode)>();
             foreach (var topic in response.Body.Responses)
             {

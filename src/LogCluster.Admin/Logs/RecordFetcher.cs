@@ -228,25 +228,34 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             MinBytes = 1,
             MaxBytes = cluster.Throttle is null ? settings.ResponseBytesMax : ReadThrottle.ResponseBytesMax,
             IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
-            Topics =
-            [
-                .. partitions
-                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                    .Select(topic => new FetchRequest.FetchTopic
-                    {
-                        Topic = topic.Key,
-                        Partitions =
-                        [
-                            .. topic.Select(partition => new FetchRequest.FetchPartition
-                            {
-                                Partition = partition.Partition,
-                                FetchOffset = Positions[partition],
-                                PartitionMaxBytes = settings.PartitionBytesMax,
-                            }),
-                        ],
-                    }),
-            ],
+            Topics = TopicsOf(partitions, Positions, settings.PartitionBytesMax),
         };
+
+    /// <summary>Lists partitions for a Fetch request, each from its position on.</summary>
+    internal static List<FetchRequest.FetchTopic> TopicsOf(
+        IEnumerable<TopicPartition> partitions,
+        IReadOnlyDictionary<TopicPartition, long> positions,
+        int bytesMax
+    )
+    {
+        var topics = new List<FetchRequest.FetchTopic>();
+        foreach (var (topic, indexes) in partitions.ByTopic())
+        {
+            topics.Add(new() { Topic = topic });
+            foreach (var index in indexes)
+                topics[^1]
+                    .Partitions.Add(
+                        new()
+                        {
+                            Partition = index,
+                            FetchOffset = positions[new(topic, index)],
+                            PartitionMaxBytes = bytesMax,
+                        }
+                    );
+        }
+
+        return topics;
+    }
 }
 
 /// <summary>The settings of a fetch.</summary>

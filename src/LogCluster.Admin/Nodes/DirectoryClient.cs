@@ -29,28 +29,10 @@ public sealed class DirectoryClient(Cluster cluster)
     public async Task<Dictionary<TopicPartition, ErrorCode>> MoveAsync(NodeId broker, string path, IEnumerable<TopicPartition> partitions)
     {
         var connection = await cluster.ConnectAsync(broker);
-        using var response = await connection.SendAsync(
-            new AlterReplicaLogDirsRequest
-            {
-                Dirs =
-                [
-                    new()
-                    {
-                        Path = path,
-                        Topics =
-                        [
-                            .. partitions
-                                .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                                .Select(topic => new AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic
-                                {
-                                    Name = topic.Key,
-                                    Partitions = [.. topic.Select(partition => partition.Partition)],
-                                }),
-                        ],
-                    },
-                ],
-            }
-        );
+        var request = new AlterReplicaLogDirsRequest { Dirs = [new() { Path = path }] };
+        foreach (var (topic, indexes) in partitions.ByTopic())
+            request.Dirs[0].Topics.Add(new() { Name = topic, Partitions = indexes });
+        using var response = await connection.SendAsync(request);
         return response
             .Body.Results.SelectMany(topic =>
                 topic.Partitions.Select(partition =>

@@ -67,7 +67,20 @@ public sealed class OffsetClient(Cluster cluster)
         SortedDictionary<TopicPartition, ListedOffset> found
     )
     {
-        using var response = await leader.SendAsync(Request(partitions, timestamps, isCommittedOnly, cluster.TimeoutMs));
+        var request = new ListOffsetsRequest
+        {
+            ReplicaId = -1,
+            IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
+            TimeoutMs = cluster.TimeoutMs,
+        };
+        foreach (var (topic, indexes) in partitions.ByTopic())
+        {
+            request.Topics.Add(new() { Name = topic });
+            foreach (var index in indexes)
+                request.Topics[^1].Partitions.Add(new() { PartitionIndex = index, Timestamp = timestamps[new(topic, index)] });
+        }
+
+        using var response = await leader.SendAsync(request);
         var retries = new List<(TopicPartition, ErrorCode)>();
         foreach (var topic in response.Body.Topics)
         {
@@ -88,36 +101,6 @@ public sealed class OffsetClient(Cluster cluster)
 
         return retries;
     }
-
-    private static ListOffsetsRequest Request(
-        IReadOnlyList<TopicPartition> partitions,
-        IReadOnlyDictionary<TopicPartition, long> timestamps,
-        bool isCommittedOnly,
-        int timeoutMs
-    ) =>
-        new()
-        {
-            ReplicaId = -1,
-            IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
-            TimeoutMs = timeoutMs,
-            Topics =
-            [
-                .. partitions
-                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                    .Select(topic => new ListOffsetsRequest.ListOffsetsTopic
-                    {
-                        Name = topic.Key,
-                        Partitions =
-                        [
-                            .. topic.Select(partition => new ListOffsetsRequest.ListOffsetsPartition
-                            {
-                                PartitionIndex = partition.Partition,
-                                Timestamp = timestamps[partition],
-                            }),
-                        ],
-                    }),
-            ],
-        };
 }
 
 /// <summary>

@@ -20,30 +20,19 @@ public sealed class ReassignmentClient(Cluster cluster)
     )
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(
-            new AlterPartitionReassignmentsRequest
-            {
-                TimeoutMs = cluster.TimeoutMs,
-                AllowReplicationFactorChange = !(keepsFactor && controller.Negotiate(ApiKey.AlterPartitionReassignments) >= 1),
-                Topics =
-                [
-                    .. targets
-                        .GroupBy(target => target.Partition.Topic, StringComparer.Ordinal)
-                        .Select(topic => new AlterPartitionReassignmentsRequest.ReassignableTopic
-                        {
-                            Name = topic.Key,
-                            Partitions =
-                            [
-                                .. topic.Select(target => new AlterPartitionReassignmentsRequest.ReassignablePartition
-                                {
-                                    PartitionIndex = target.Partition.Partition,
-                                    Replicas = target.Replicas is null ? null : [.. target.Replicas],
-                                }),
-                            ],
-                        }),
-                ],
-            }
-        );
+        var request = new AlterPartitionReassignmentsRequest
+        {
+            TimeoutMs = cluster.TimeoutMs,
+            AllowReplicationFactorChange = !(keepsFactor && controller.Negotiate(ApiKey.AlterPartitionReassignments) >= 1),
+        };
+        foreach (var topic in targets.GroupBy(target => target.Partition.Topic, StringComparer.Ordinal))
+        {
+            request.Topics.Add(new() { Name = topic.Key });
+            foreach (var (id, replicas) in topic)
+                request.Topics[^1].Partitions.Add(new() { PartitionIndex = id.Partition, Replicas = replicas?.ToList() });
+        }
+
+        using var response = await controller.SendAsync(request);
         response.Body.ErrorCode.ThrowIfError("The move", response.Body.ErrorMessage);
         var failed = new SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>();
         foreach (var topic in response.Body.Responses)
@@ -97,18 +86,10 @@ public sealed class ReassignmentClient(Cluster cluster)
             {
                 ElectionType = isUnclean ? UncleanElection : PreferredElection,
                 TimeoutMs = cluster.TimeoutMs,
-                TopicPartitions = partitions is null
-                    ? null
-                    :
-                    [
-                        .. partitions
-                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new ElectLeadersRequest.ElectableTopic
-                            {
-                                Topic = topic.Key,
-                                Partitions = [.. topic.Select(partition => partition.Partition)],
-                            }),
-                    ],
+                TopicPartitions = partitions
+                    ?.ByTopic()
+                    .Select(one => new ElectLeadersRequest.ElectableTopic { Topic = one.Topic, Partitions = one.Indexes })
+                    .ToList(),
             }
         );
         response.Body.ErrorCode.ThrowIfError("The election");

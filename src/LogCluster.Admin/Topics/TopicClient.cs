@@ -76,31 +76,17 @@ public sealed class TopicClient(Cluster cluster)
     /// <summary>Grows a topic to this number of partitions. The assignment has the brokers of each new one.</summary>
     public async Task AddPartitionsAsync(string topic, int count, List<List<int>>? assignment, bool validateOnly)
     {
-        var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(
-            new CreatePartitionsRequest
+        var assignments = assignment?.ConvertAll(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment { BrokerIds = brokers });
+        var request = new CreatePartitionsRequest { TimeoutMs = cluster.TimeoutMs, ValidateOnly = validateOnly };
+        request.Topics.Add(
+            new()
             {
-                TimeoutMs = cluster.TimeoutMs,
-                ValidateOnly = validateOnly,
-                Topics =
-                [
-                    new()
-                    {
-                        Name = topic,
-                        Count = count,
-                        Assignments = assignment is null
-                            ? null
-                            :
-                            [
-                                .. assignment.Select(brokers => new CreatePartitionsRequest.CreatePartitionsAssignment
-                                {
-                                    BrokerIds = brokers,
-                                }),
-                            ],
-                    },
-                ],
+                Name = topic,
+                Count = count,
+                Assignments = assignments,
             }
         );
+        using var response = await (await cluster.ControllerAsync()).SendAsync(request);
         response.Body.Results[0].ErrorCode.ThrowIfError($"Topic {topic}", response.Body.Results[0].ErrorMessage);
     }
 
@@ -119,29 +105,15 @@ public sealed class TopicClient(Cluster cluster)
         SortedDictionary<TopicPartition, string> failed
     )
     {
-        using var response = await leader.SendAsync(
-            new DeleteRecordsRequest
-            {
-                TimeoutMs = cluster.TimeoutMs,
-                Topics =
-                [
-                    .. partitions
-                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                        .Select(topic => new DeleteRecordsRequest.DeleteRecordsTopic
-                        {
-                            Name = topic.Key,
-                            Partitions =
-                            [
-                                .. topic.Select(partition => new DeleteRecordsRequest.DeleteRecordsPartition
-                                {
-                                    PartitionIndex = partition.Partition,
-                                    Offset = targets[partition],
-                                }),
-                            ],
-                        }),
-                ],
-            }
-        );
+        var request = new DeleteRecordsRequest { TimeoutMs = cluster.TimeoutMs };
+        foreach (var (topic, indexes) in partitions.ByTopic())
+        {
+            request.Topics.Add(new() { Name = topic });
+            foreach (var index in indexes)
+                request.Topics[^1].Partitions.Add(new() { PartitionIndex = index, Offset = targets[new(topic, index)] });
+        }
+
+        using var response = await leader.SendAsync(request);
         var retries = new List<(TopicPartition, ErrorCode)>();
         foreach (var topic in response.Body.Topics)
         {

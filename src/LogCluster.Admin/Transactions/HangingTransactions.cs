@@ -91,21 +91,10 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         List<OpenTransaction> open
     )
     {
-        using var response = await leader.SendAsync(
-            new DescribeProducersRequest
-            {
-                Topics =
-                [
-                    .. partitions
-                        .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                        .Select(topic => new DescribeProducersRequest.TopicRequest
-                        {
-                            Name = topic.Key,
-                            PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
-                        }),
-                ],
-            }
-        );
+        var request = new DescribeProducersRequest();
+        foreach (var (topic, indexes) in partitions.ByTopic())
+            request.Topics.Add(new() { Name = topic, PartitionIndexes = indexes });
+        using var response = await leader.SendAsync(request);
         var retries = new List<(TopicPartition, ErrorCode)>();
         foreach (var topic in response.Body.Topics)
         {

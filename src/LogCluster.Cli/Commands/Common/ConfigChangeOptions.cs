@@ -11,13 +11,7 @@ internal sealed class ConfigChangeOptions
 {
     public Option<string[]> Set { get; } = NamedValues.Option("--set", "Sets the value of a key; repeatable.");
 
-    public Option<string[]> Unset { get; } =
-        new("--unset")
-        {
-            Description = "Resets a key to its default; repeatable.",
-            HelpName = "NAME",
-            DefaultValueFactory = _ => [],
-        };
+    public Option<string[]> Unset { get; } = Parameter.Repeatable("--unset", "NAME", "Resets a key to its default; repeatable.");
 
     public Option<string[]> Append { get; } = NamedValues.Option("--append", "Adds a value to a list; repeatable.");
 

@@ -6,13 +6,13 @@ namespace LogCluster.Cli.Commands.Common;
 /// <summary>The options that limit a command to a part of a topic.</summary>
 internal sealed class RangeOptions
 {
-    private readonly Option<int?> _partition = new("--partition", "-p") { Description = "Only this partition.", HelpName = "N" };
-    private readonly Option<string?> _from = new("--from") { Description = $"Where to start: {PositionText.Help}.", HelpName = "WHERE" };
-    private readonly Option<string?> _to = new("--to")
-    {
-        Description = "Where to stop, exclusive, in the same form as --from.",
-        HelpName = "WHERE",
-    };
+    private readonly Option<int?> _partition = Parameter.WithValue<int?>("--partition", "N", "Only this partition.", "-p");
+    private readonly Option<string?> _from = Parameter.WithValue<string?>("--from", "WHERE", $"Where to start: {PositionText.Help}.");
+    private readonly Option<string?> _to = Parameter.WithValue<string?>(
+        "--to",
+        "WHERE",
+        "Where to stop, exclusive, in the same form as --from."
+    );
 
     public RangeOptions(Command command) => Array.ForEach<Option>([_partition, _from, _to], command.Options.Add);
 
@@ -29,12 +29,7 @@ internal static class CountOption
 {
     public static Option<int> Create(string description, int byDefault)
     {
-        var option = new Option<int>("--count", "-n")
-        {
-            Description = description,
-            HelpName = "N",
-            DefaultValueFactory = _ => byDefault,
-        };
+        var option = Parameter.WithValue<int>("--count", "N", description, "-n").ByDefault(byDefault);
         option.Validators.Add(result =>
         {
             if (result.Tokens is [var token] && int.TryParse(token.Value, out var count) && count < 1)

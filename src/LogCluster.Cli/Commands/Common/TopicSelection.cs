@@ -13,12 +13,7 @@ namespace LogCluster.Cli.Commands.Common;
 internal static class TopicSelection
 {
     public static Option<string[]> Option() =>
-        new("--topic", "-t")
-        {
-            Description = "A topic, or partitions of it (orders:0,1); repeatable.",
-            HelpName = "NAME[:N,...]",
-            DefaultValueFactory = _ => [],
-        };
+        Parameter.Repeatable("--topic", "NAME[:N,...]", "A topic, or partitions of it (orders:0,1); repeatable.", "-t");
 
     /// <summary>Names with their partitions; null stands for all of them. Topic names never contain a colon.</summary>
     public static IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> Parse(IEnumerable<string> texts) =>
@@ -107,13 +102,7 @@ internal static class IfExistsOption
 /// <summary>Repeatable options of the form NAME=VALUE.</summary>
 internal static class NamedValues
 {
-    public static Option<string[]> Option(string name, string description) =>
-        new(name)
-        {
-            Description = description,
-            HelpName = "NAME=VALUE",
-            DefaultValueFactory = _ => [],
-        };
+    public static Option<string[]> Option(string name, string description) => Parameter.Repeatable(name, "NAME=VALUE", description);
 
     public static IReadOnlyList<KeyValuePair<string, string>> Parse(string option, IEnumerable<string>? values)
     {

@@ -17,7 +17,7 @@ internal static class ConsoleCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var port = new Option<int>("--port") { Description = "The port on this machine. Default: a free one.", HelpName = "PORT" };
+        var port = Parameter.WithValue<int>("--port", "PORT", "The port on this machine. Default: a free one.");
         return new LogctlCommand(
             "console",
             "Serves the web console on this machine until Ctrl-C, also for Apache Kafka.",

@@ -16,27 +16,20 @@ internal static class HealthCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var wait = new Option<string?>("--wait")
-        {
-            Description = "Waits until all is well, at most this long (90s, 5m).",
-            HelpName = "DURATION",
-        };
-        var disk = new Option<double>("--disk-full")
-        {
-            Description = "From which percentage on a disk counts as full.",
-            HelpName = "PERCENT",
-            DefaultValueFactory = _ => HealthReport.DefaultDiskPercentMax,
-        };
-        var stop = new Option<int?>("--before-stop")
-        {
-            Description = "Checks only whether this node may stop: partitions and controllers go on without it.",
-            HelpName = "NODE",
-        };
-        var announce = new Option<int?>("--announce-stop")
-        {
-            Description = "Tells the node with this plain HTTP port on 127.0.0.1 that it will stop, and checks that it may.",
-            HelpName = "PORT",
-        };
+        var wait = Parameter.WithValue<string?>("--wait", "DURATION", "Waits until all is well, at most this long (90s, 5m).");
+        var disk = Parameter
+            .WithValue<double>("--disk-full", "PERCENT", "From which percentage on a disk counts as full.")
+            .ByDefault(HealthReport.DefaultDiskPercentMax);
+        var stop = Parameter.WithValue<int?>(
+            "--before-stop",
+            "NODE",
+            "Checks only whether this node may stop: partitions and controllers go on without it."
+        );
+        var announce = Parameter.WithValue<int?>(
+            "--announce-stop",
+            "PORT",
+            "Tells the node with this plain HTTP port on 127.0.0.1 that it will stop, and checks that it may."
+        );
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "health",

@@ -11,12 +11,7 @@ internal static class MigrateCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var files = new Argument<string[]>("file")
-        {
-            Description = "The server.properties of nodes. Run this where their key stores are.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var files = Parameter.Words("file", "The server.properties of nodes. Run this where their key stores are.");
         var check = new LogctlCommand(
             "check",
             "Says what stands in the way of a roll from Apache Kafka to LogCluster, or back. Changes nothing.",

@@ -93,12 +93,7 @@ internal static class LogVerifyCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var paths = new Argument<string[]>("directory")
-        {
-            Description = "Data directories (entries of log.dirs), or the directories of partitions in them.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var paths = Parameter.Words("directory", "Data directories (entries of log.dirs), or the directories of partitions in them.");
         var cluster = new Option<bool>("--cluster")
         {
             Description = "Compares the replicas of a running cluster below the high watermark instead.",

@@ -17,7 +17,7 @@ internal static class BacklogCommand
         const string Example = "logctl backlog fan-out billing orders --partitions 30";
         var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
         var topic = new Argument<string>("topic") { Description = "The topic with the backlog." };
-        var partitions = new Option<int>("--partitions") { Description = "How many consumers will drain the backlog.", HelpName = "N" };
+        var partitions = Parameter.WithValue<int>("--partitions", "N", "How many consumers will drain the backlog.");
         var cancel = new Option<bool>("--cancel")
         {
             Description = "Ends a fan-out. The group then reads its whole backlog, also the part that was drained.",

@@ -341,11 +341,5 @@ internal static class GroupArgument
 {
     public static Argument<string> One() => new("group") { Description = "Name of the group." };
 
-    public static Argument<string[]> Many() =>
-        new("group")
-        {
-            Description = "Names of the groups. Default: all groups.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+    public static Argument<string[]> Many() => Parameter.Words("group", "Names of the groups. Default: all groups.");
 }

@@ -15,13 +15,12 @@ internal static class GroupsDiagnoseCommand
     {
         var names = GroupArgument.Many();
         var partitions = new Option<bool>("--partitions") { Description = "One row for each partition, with its own verdict." };
-        var observe = new Option<string?>("--observe")
-        {
-            Description =
-                "On Apache Kafka: watches all groups this long, at least four commit intervals. Default: "
-                + "only those that are behind, up to 2m.",
-            HelpName = "DURATION",
-        };
+        var observe = Parameter.WithValue<string?>(
+            "--observe",
+            "DURATION",
+            "On Apache Kafka: watches all groups this long, at least four commit intervals. Default: "
+                + "only those that are behind, up to 2m."
+        );
         return new LogctlCommand(
             "diagnose",
             "Says how groups are doing, why, and what to try next.",

@@ -48,11 +48,11 @@ internal static class OffsetsSkipCommand
     {
         var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
         var partition = new Argument<string>("partition") { Description = "TOPIC:PARTITION" };
-        var deadLetters = new Option<string?>("--dead-letter")
-        {
-            Description = "Copies the record to this topic first, for logctl deadletters.",
-            HelpName = "TOPIC",
-        };
+        var deadLetters = Parameter.WithValue<string?>(
+            "--dead-letter",
+            "TOPIC",
+            "Copies the record to this topic first, for logctl deadletters."
+        );
         return new LogctlCommand(
             "skip",
             "Moves a group that is stopped or held past its next record.",

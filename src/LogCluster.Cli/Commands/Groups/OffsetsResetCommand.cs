@@ -14,18 +14,10 @@ internal static class OffsetsResetCommand
         var name = GroupArgument.One();
         var topics = TopicSelection.Option();
         var allTopics = new Option<bool>("--all-topics") { Description = "Every partition with a committed offset." };
-        var to = new Option<string?>("--to") { Description = $"The new position: {PositionText.Help}.", HelpName = "WHERE" };
-        var key = new Option<string?>("--to-key")
-        {
-            Description = "The first record with this key. Other partitions stay as they are.",
-            HelpName = "KEY",
-        };
-        var shift = new Option<long?>("--shift")
-        {
-            Description = "Moves by N records, backwards if negative, within the limits of the log.",
-            HelpName = "N",
-        };
-        var file = new Option<string?>("--file", "-f") { Description = "A file that offsets export wrote.", HelpName = "FILE" };
+        var to = Parameter.WithValue<string?>("--to", "WHERE", $"The new position: {PositionText.Help}.");
+        var key = Parameter.WithValue<string?>("--to-key", "KEY", "The first record with this key. Other partitions stay as they are.");
+        var shift = Parameter.WithValue<long?>("--shift", "N", "Moves by N records, backwards if negative, within the limits of the log.");
+        var file = Parameter.WithValue<string?>("--file", "FILE", "A file that offsets export wrote.", "-f");
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "reset",

@@ -33,18 +33,8 @@ internal static class BenchProduceCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to write to, which must exist." };
-        var records = new Option<long>("--records", "-n")
-        {
-            Description = "Number of records.",
-            HelpName = "N",
-            DefaultValueFactory = _ => 100_000,
-        };
-        var size = new Option<int>("--size")
-        {
-            Description = "Bytes of each value.",
-            HelpName = "BYTES",
-            DefaultValueFactory = _ => 1_000,
-        };
+        var records = Parameter.WithValue<long>("--records", "N", "Number of records.", "-n").ByDefault(100_000);
+        var size = Parameter.WithValue<int>("--size", "BYTES", "Bytes of each value.").ByDefault(1_000);
         var codec = CodecOption.Create();
         var acks = AcksOption.Create();
         return new LogctlCommand(
@@ -92,7 +82,7 @@ internal static class BenchConsumeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to read." };
-        var records = new Option<long?>("--records", "-n") { Description = "The most records to read.", HelpName = "N" };
+        var records = Parameter.WithValue<long?>("--records", "N", "The most records to read.", "-n");
         return new LogctlCommand("consume", "Reads records and shows the rate.", "logctl bench consume load --records 1000000")
         {
             topic,

@@ -148,44 +148,40 @@ internal sealed class ConsumeOptions
     public Argument<string[]> Topics { get; } = new("topic") { Description = "The topics to read.", Arity = ArgumentArity.OneOrMore };
 
     public Option<int[]> Partitions { get; } =
-        new("--partition", "-p")
-        {
-            Description = "Only this partition; repeatable.",
-            HelpName = "N",
-            DefaultValueFactory = _ => [],
-        };
+        Parameter.WithValue<int[]>("--partition", "N", "Only this partition; repeatable.", "-p").ByDefault([]);
 
     public Option<string?> From { get; } =
-        new("--from")
-        {
-            Description = $"Where to start: {PositionText.Help}. Default: earliest, or the committed offset of the --group.",
-            HelpName = "WHERE",
-        };
+        Parameter.WithValue<string?>(
+            "--from",
+            "WHERE",
+            $"Where to start: {PositionText.Help}. Default: earliest, or the committed offset of the --group."
+        );
 
     public Option<string?> To { get; } =
-        new("--to")
-        {
-            Description = "Where to stop, exclusive, in the same form as --from. Default: the current end of the log.",
-            HelpName = "WHERE",
-        };
+        Parameter.WithValue<string?>(
+            "--to",
+            "WHERE",
+            "Where to stop, exclusive, in the same form as --from. Default: the current end of the log."
+        );
 
-    public Option<long?> Count { get; } = new("--count", "-n") { Description = "Stops after N records.", HelpName = "N" };
+    public Option<long?> Count { get; } = Parameter.WithValue<long?>("--count", "N", "Stops after N records.", "-n");
 
     public Option<bool> Follow { get; } = new("--follow") { Description = "Waits for new records until Ctrl-C." };
 
     public Option<string?> Group { get; } =
-        new("--group", "-g")
-        {
-            Description = "Reads as a member of this group and commits the offsets of printed records.",
-            HelpName = "NAME",
-        };
+        Parameter.WithValue<string?>(
+            "--group",
+            "NAME",
+            "Reads as a member of this group and commits the offsets of printed records.",
+            "-g"
+        );
 
     public Option<string?> ShareGroup { get; } =
-        new("--share-group")
-        {
-            Description = "Takes records from the queue of this share group. A group without members begins a new topic at --from.",
-            HelpName = "NAME",
-        };
+        Parameter.WithValue<string?>(
+            "--share-group",
+            "NAME",
+            "Takes records from the queue of this share group. A group without members begins a new topic at --from."
+        );
 
     public Option<string?> Ack { get; } =
         new Option<string?>("--ack")

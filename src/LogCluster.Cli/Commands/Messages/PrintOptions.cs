@@ -17,11 +17,12 @@ internal sealed class PrintOptions(RecordFormat byDefault)
     private Option<bool> Base64 { get; } = new("--base64") { Description = "In JSON, prints every key and value in base64, also text." };
 
     private Option<string?> Format { get; } =
-        new("--format", "-f")
-        {
-            Description = $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
-            HelpName = $"{FormatNames}|TEMPLATE",
-        };
+        Parameter.WithValue<string?>(
+            "--format",
+            $"{FormatNames}|TEMPLATE",
+            $"The format of the records, like --output, or a template: {RecordTemplate.Help}.",
+            "-f"
+        );
 
     private Option<bool> Hex { get; } = new("--hex") { Description = "Prints keys, values and the values of headers in hex." };
 

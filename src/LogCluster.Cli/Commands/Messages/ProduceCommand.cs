@@ -165,12 +165,7 @@ internal sealed class ProduceOptions
     public Argument<string> Topic { get; } = new("topic") { Description = "The topic to write to, which must exist." };
 
     public Option<string[]> Files { get; } =
-        new("--file", "-f")
-        {
-            Description = "Reads lines from the file instead of stdin; repeatable.",
-            HelpName = "FILE",
-            DefaultValueFactory = _ => [],
-        };
+        Parameter.Repeatable("--file", "FILE", "Reads lines from the file instead of stdin; repeatable.", "-f");
 
     public Option<string?> Format { get; } =
         new Option<string?>("--format")
@@ -181,36 +176,37 @@ internal sealed class ProduceOptions
     public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, reads every key and value as base64." };
 
     public Option<string?> Delay { get; } =
-        new("--delay")
-        {
-            Description = "Delivers the records after this time (90s, 30m), through the exchange of the topic.",
-            HelpName = "DURATION",
-        };
+        Parameter.WithValue<string?>(
+            "--delay",
+            "DURATION",
+            "Delivers the records after this time (90s, 30m), through the exchange of the topic."
+        );
 
     public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
 
     public Option<string?> KeySeparator { get; } =
-        new("--key-separator", "-K")
-        {
-            Description = "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
-            HelpName = "TEXT",
-        };
+        Parameter.WithValue<string?>(
+            "--key-separator",
+            "TEXT",
+            "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
+            "-K"
+        );
 
     public Option<bool> KeyOptional { get; } =
         new("--key-optional") { Description = "Writes lines without the --key-separator as values without a key." };
 
-    public Option<string?> Key { get; } = new("--key") { Description = "The key of every record.", HelpName = "TEXT" };
+    public Option<string?> Key { get; } = Parameter.WithValue<string?>("--key", "TEXT", "The key of every record.");
 
     public Option<string[]> Headers { get; } = NamedValues.Option("--header", "A header for every record; repeatable.");
 
     public Option<string?> NullText { get; } =
-        new("--null") { Description = "Writes a key or value with exactly this text as null: a tombstone.", HelpName = "TEXT" };
+        Parameter.WithValue<string?>("--null", "TEXT", "Writes a key or value with exactly this text as null: a tombstone.");
 
     public Option<int?> Partition { get; } =
-        new("--partition", "-p") { Description = "The partition. Default: chosen by the hash of the key, or in turn.", HelpName = "N" };
+        Parameter.WithValue<int?>("--partition", "N", "The partition. Default: chosen by the hash of the key, or in turn.", "-p");
 
     public Option<string?> Timestamp { get; } =
-        new("--timestamp") { Description = "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.", HelpName = "TIME" };
+        Parameter.WithValue<string?>("--timestamp", "TIME", "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.");
 
     public Option<CompressionCodec> Codec { get; } = CodecOption.Create();
 
@@ -221,26 +217,8 @@ internal sealed class ProduceOptions
     public void AddTo(Command command)
     {
         command.Arguments.Add(Topic);
-        foreach (
-            var option in new Option[]
-            {
-                Files,
-                Format,
-                Base64,
-                Whole,
-                KeySeparator,
-                KeyOptional,
-                Key,
-                Headers,
-                NullText,
-                Partition,
-                Timestamp,
-                Delay,
-                Codec,
-                Acks,
-                Report,
-            }
-        )
-            command.Options.Add(option);
+        Option[] input = [Files, Format, Base64, Whole, KeySeparator, KeyOptional];
+        Option[] record = [Key, Headers, NullText, Partition, Timestamp, Delay];
+        Array.ForEach([.. input, .. record, Codec, Acks, Report], command.Options.Add);
     }
 }

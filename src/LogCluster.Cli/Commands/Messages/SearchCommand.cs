@@ -10,21 +10,22 @@ namespace LogCluster.Cli.Commands.Messages;
 internal sealed class SearchCommand
 {
     private readonly Argument<string> _topic = new("topic") { Description = "The topic to search." };
-    private readonly Option<string?> _key = new("--key", "-k")
-    {
-        Description = "The whole key. Reads only the partitions in which Java and librdkafka put it.",
-        HelpName = "TEXT",
-    };
-    private readonly Option<string?> _id = new("--id")
-    {
-        Description = "The message id, in x-message-id or the header of a common framework.",
-        HelpName = "ID",
-    };
-    private readonly Option<string?> _text = new("--text")
-    {
-        Description = "A part of the key, the value or a header, in the same case.",
-        HelpName = "TEXT",
-    };
+    private readonly Option<string?> _key = Parameter.WithValue<string?>(
+        "--key",
+        "TEXT",
+        "The whole key. Reads only the partitions in which Java and librdkafka put it.",
+        "-k"
+    );
+    private readonly Option<string?> _id = Parameter.WithValue<string?>(
+        "--id",
+        "ID",
+        "The message id, in x-message-id or the header of a common framework."
+    );
+    private readonly Option<string?> _text = Parameter.WithValue<string?>(
+        "--text",
+        "TEXT",
+        "A part of the key, the value or a header, in the same case."
+    );
     private readonly Option<string[]> _headers = NamedValues.Option("--header", "A header with this value; repeatable.");
     private readonly Option<string[]> _fields = NamedValues.Option(
         "--json",

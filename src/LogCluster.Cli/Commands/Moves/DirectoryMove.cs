@@ -10,13 +10,12 @@ namespace LogCluster.Cli.Commands.Moves;
 internal static class DirectoryMove
 {
     public static Option<string?> CreateOption() =>
-        new("--log-dir")
-        {
-            Description =
-                "Moves the replicas of one broker to another of its log directories. "
-                + "Until they are there, cluster logdirs shows them in both.",
-            HelpName = "ID:PATH",
-        };
+        Parameter.WithValue<string?>(
+            "--log-dir",
+            "ID:PATH",
+            "Moves the replicas of one broker to another of its log directories. "
+                + "Until they are there, cluster logdirs shows them in both."
+        );
 
     public static async Task<int> RunAsync(
         CommandContext context,

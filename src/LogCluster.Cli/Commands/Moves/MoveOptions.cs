@@ -15,11 +15,11 @@ internal sealed class MoveOptions
     public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows the plan, as without --execute." };
 
     public Option<string?> Throttle { get; } =
-        new("--throttle")
-        {
-            Description = "The most bytes that a broker sends or receives for the moves each second (50MB).",
-            HelpName = "SIZE",
-        };
+        Parameter.WithValue<string?>(
+            "--throttle",
+            "SIZE",
+            "The most bytes that a broker sends or receives for the moves each second (50MB)."
+        );
 
     public Option<string?> Wait { get; } =
         new("--wait")

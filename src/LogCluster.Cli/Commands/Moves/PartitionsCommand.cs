@@ -114,11 +114,7 @@ internal static class PartitionsMoveCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = PartitionsCommand.Argument(ArgumentArity.OneOrMore);
-        var to = new Option<string?>("--to")
-        {
-            Description = "The brokers of the new replicas; the first is the preferred leader.",
-            HelpName = "ID,...",
-        };
+        var to = Parameter.WithValue<string?>("--to", "ID,...", "The brokers of the new replicas; the first is the preferred leader.");
         var directory = DirectoryMove.CreateOption();
         var cancel = new Option<bool>("--cancel")
         {

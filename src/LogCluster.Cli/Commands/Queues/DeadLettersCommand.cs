@@ -27,12 +27,10 @@ internal static class DeadLettersCommand
 
     private static LogctlCommand List(CommonOptions common)
     {
-        var topics = new Argument<string[]>("topic")
-        {
-            Description = "Dead-letter topics. Default: those of share groups, and those with names such as orders-dlt.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var topics = Parameter.Words(
+            "topic",
+            "Dead-letter topics. Default: those of share groups, and those with names such as orders-dlt."
+        );
         var command = new LogctlCommand(
             "list",
             "Counts dead letters by origin and reason.",
@@ -72,12 +70,7 @@ internal static class DeadLettersCommand
     private static LogctlCommand Show(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The dead-letter topic." };
-        var count = new Option<int>("--count", "-n")
-        {
-            Description = "Stops after N records.",
-            HelpName = "N",
-            DefaultValueFactory = _ => 100,
-        };
+        var count = Parameter.WithValue<int>("--count", "N", "Stops after N records.", "-n").ByDefault(100);
         var command = new LogctlCommand(
             "show",
             "Shows dead letters. It reads a record from its origin where the dead letter only points to it.",
@@ -137,11 +130,7 @@ internal static class DeadLettersCommand
     private static LogctlCommand Redrive(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The dead-letter topic." };
-        var target = new Option<string?>("--target")
-        {
-            Description = "Sends the records to this topic instead of their origin.",
-            HelpName = "TOPIC",
-        };
+        var target = Parameter.WithValue<string?>("--target", "TOPIC", "Sends the records to this topic instead of their origin.");
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "redrive",
@@ -196,17 +185,18 @@ internal static class DeadLettersCommand
 /// <summary>The options that select dead letters.</summary>
 internal sealed class DeadLetterOptions
 {
-    private readonly Option<string?> _origin = new("--origin") { Description = "Only records from this topic.", HelpName = "TOPIC" };
-    private readonly Option<string?> _group = new("--group", "-g")
-    {
-        Description = "Only records that failed in this group.",
-        HelpName = "NAME",
-    };
-    private readonly Option<string?> _reason = new("--reason")
-    {
-        Description = "Only records whose reason contains this text.",
-        HelpName = "TEXT",
-    };
+    private readonly Option<string?> _origin = Parameter.WithValue<string?>("--origin", "TOPIC", "Only records from this topic.");
+    private readonly Option<string?> _group = Parameter.WithValue<string?>(
+        "--group",
+        "NAME",
+        "Only records that failed in this group.",
+        "-g"
+    );
+    private readonly Option<string?> _reason = Parameter.WithValue<string?>(
+        "--reason",
+        "TEXT",
+        "Only records whose reason contains this text."
+    );
     private readonly RangeOptions _range;
 
     public DeadLetterOptions(Command command)

@@ -34,22 +34,14 @@ internal static class ExchangesCommand
     private static LogctlCommand CreateOne(CommonOptions common)
     {
         var name = new Argument<string?>("exchange") { Description = "Name of the new exchange.", Arity = ArgumentArity.ZeroOrOne };
-        var delays = new Option<string?>("--for")
-        {
-            Description = "Gives this topic its exchange for delays, TOPIC.delayed.",
-            HelpName = "TOPIC",
-        };
+        var delays = Parameter.WithValue<string?>("--for", "TOPIC", "Gives this topic its exchange for delays, TOPIC.delayed.");
         var type = new Option<string>("--type")
         {
             Description = "How it chooses targets.",
             DefaultValueFactory = _ => "fanout",
         }.AcceptOnlyFromAmong("direct", "fanout", "topic", "headers");
-        var bindings = new Option<string[]>("--bind") { Description = $"{BindingHelp}; repeatable.", HelpName = "BINDING" };
-        var partitions = new Option<int?>("--partitions")
-        {
-            Description = "The number cannot change later. Default: that of the cluster.",
-            HelpName = "N",
-        };
+        var bindings = Parameter.WithValue<string[]>("--bind", "BINDING", $"{BindingHelp}; repeatable.");
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "The number cannot change later. Default: that of the cluster.");
         var config = NamedValues.Option("--config", "Another setting, such as exchange.deduplication.window.ms=600000; repeatable.");
         return new LogctlCommand(
             "create",
@@ -86,12 +78,7 @@ internal static class ExchangesCommand
 
     private static LogctlCommand Describe(CommonOptions common)
     {
-        var names = new Argument<string[]>("exchange")
-        {
-            Description = "Names of the exchanges. Default: all.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var names = Parameter.Words("exchange", "Names of the exchanges. Default: all.");
         var watch = WatchOption.Create();
         var command = new LogctlCommand(
             "describe",
@@ -160,13 +147,8 @@ internal static class ExchangesCommand
     private static LogctlCommand Pending(CommonOptions common)
     {
         var name = NameArgument();
-        var id = new Option<string?>("--id") { Description = "Only the messages with this id.", HelpName = "ID" };
-        var count = new Option<int>("--count", "-n")
-        {
-            Description = "The first N.",
-            HelpName = "N",
-            DefaultValueFactory = _ => 100,
-        };
+        var id = Parameter.WithValue<string?>("--id", "ID", "Only the messages with this id.");
+        var count = Parameter.WithValue<int>("--count", "N", "The first N.", "-n").ByDefault(100);
         return new LogctlCommand(
             "pending",
             "Lists the messages that an exchange has not delivered yet, the next one first.",

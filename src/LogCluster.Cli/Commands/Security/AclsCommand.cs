@@ -30,7 +30,7 @@ internal static class AclsCommand
             Description = "Only the ACLs that cover it, such as topic/orders.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var user = new Option<string?>("--of") { Description = "Only the ACLs that name this user.", HelpName = "USER" };
+        var user = Parameter.WithValue<string?>("--of", "USER", "Only the ACLs that name this user.");
         return new LogctlCommand("list", "Lists ACLs.", "logctl acls list", "logctl acls list topic/orders --of alice")
         {
             resource,
@@ -149,7 +149,7 @@ internal sealed class AclArguments
         new("resource") { Description = $"TYPE/NAME, TYPE/PREFIX*, TYPE/* or cluster. The types: {WordsOf<ResourceType>()}." };
 
     public Option<string?> Host { get; } =
-        new("--host") { Description = "The numeric address or network of the client; any without it.", HelpName = "ADDRESS" };
+        Parameter.WithValue<string?>("--host", "ADDRESS", "The numeric address or network of the client; any without it.");
 
     public Option<bool> Deny { get; } = new("--deny") { Description = "An ACL that denies. It wins over all that allow." };
 

@@ -12,11 +12,11 @@ namespace LogCluster.Cli.Commands.Security;
 internal sealed class NewPassword
 {
     public Option<string?> FromFile { get; } =
-        new("--new-password-file")
-        {
-            Description = "A file with the password; - is stdin. Without it or --generate the command asks.",
-            HelpName = "FILE",
-        };
+        Parameter.WithValue<string?>(
+            "--new-password-file",
+            "FILE",
+            "A file with the password; - is stdin. Without it or --generate the command asks."
+        );
 
     public Option<bool> Generated { get; } = new("--generate") { Description = "Makes a password, and shows it this once." };
 

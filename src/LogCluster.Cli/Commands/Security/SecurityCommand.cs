@@ -15,18 +15,10 @@ internal static class SecurityCommand
     private static LogctlCommand Init(CommonOptions common)
     {
         var directory = new Argument<string>("directory") { Description = "Where the files go. It must be new or empty." };
-        var hosts = new Option<string>("--hosts")
-        {
-            Description = "The name or address of each node.",
-            HelpName = "HOST,...",
-            DefaultValueFactory = _ => "localhost",
-        };
-        var port = new Option<int>("--port")
-        {
-            Description = "For clients. The nodes use the next two among themselves.",
-            HelpName = "PORT",
-            DefaultValueFactory = _ => Bootstrap.DefaultPort,
-        };
+        var hosts = Parameter.WithValue<string>("--hosts", "HOST,...", "The name or address of each node.").ByDefault("localhost");
+        var port = Parameter
+            .WithValue<int>("--port", "PORT", "For clients. The nodes use the next two among themselves.")
+            .ByDefault(Bootstrap.DefaultPort);
         return new LogctlCommand(
             "init",
             "Makes a CA, certificates, the user admin, and the configuration of new nodes and their clients.",

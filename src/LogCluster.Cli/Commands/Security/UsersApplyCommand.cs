@@ -23,11 +23,7 @@ internal static class UsersApplyCommand
                 """JSON: [{"name": "shop", "passwordFile": "shop.txt", "acls": [{"resource": "topic/shop.", "prefix": true, """
                 + "\"operations\": [\"read\"], \"deny\": false, \"host\": \"*\"}]}]. A user without acls loses all of them.",
         };
-        var wait = new Option<string?>("--wait")
-        {
-            Description = "How long to wait for brokers that are still starting (90s, 5m).",
-            HelpName = "DURATION",
-        };
+        var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
         return new LogctlCommand(
             "apply",
             "Sets passwords and ACLs as a file describes them, and deletes no user.",

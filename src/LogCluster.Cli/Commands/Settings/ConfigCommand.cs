@@ -56,12 +56,7 @@ internal static class ConfigDescribeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var resource = ResourceArgument.Create();
-        var keys = new Option<string[]>("--key")
-        {
-            Description = "Only this key; repeatable.",
-            HelpName = "NAME",
-            DefaultValueFactory = _ => [],
-        };
+        var keys = Parameter.Repeatable("--key", "NAME", "Only this key; repeatable.");
         var all = new Option<bool>("--all") { Description = "Includes keys with default values." };
         var documentation = new Option<bool>("--documentation") { Description = "Includes the documentation of each key." };
         return new LogctlCommand(

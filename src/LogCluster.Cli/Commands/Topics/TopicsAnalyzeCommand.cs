@@ -16,18 +16,8 @@ internal static class TopicsAnalyzeCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("topic")
-        {
-            Description = "Names of the topics. Default: all except internal topics.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
-        var last = new Option<string>("--last")
-        {
-            Description = "The period for the rates.",
-            HelpName = "DURATION",
-            DefaultValueFactory = _ => DefaultPeriod,
-        };
+        var names = Parameter.Words("topic", "Names of the topics. Default: all except internal topics.");
+        var last = Parameter.WithValue<string>("--last", "DURATION", "The period for the rates.").ByDefault(DefaultPeriod);
         var by = new Option<string?>("--by")
         {
             Description = "Shows the share of each partition, or of the heaviest keys, in the records of that period.",

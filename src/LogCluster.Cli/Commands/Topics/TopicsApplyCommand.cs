@@ -22,11 +22,7 @@ internal static class TopicsApplyCommand
                 "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. "
                 + "Only the name is required. An entry {\"group\": \"workers\", \"config\": {...}} configures a group.",
         };
-        var wait = new Option<string?>("--wait")
-        {
-            Description = "How long to wait for brokers that are still starting (90s, 5m).",
-            HelpName = "DURATION",
-        };
+        var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
         return new LogctlCommand(
             "apply",
             "Creates and changes topics as a file describes them, and deletes none.",

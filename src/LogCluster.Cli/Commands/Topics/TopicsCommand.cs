@@ -42,12 +42,7 @@ internal static class TopicsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("topic")
-        {
-            Description = "Names of topics, or a regular expression. Default: all.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var names = Parameter.Words("topic", "Names of topics, or a regular expression. Default: all.");
         var internals = new Option<bool>("--internal") { Description = "Includes internal topics." };
         return new LogctlCommand(
             "list",
@@ -104,13 +99,8 @@ internal static class TopicsDescribeCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var names = new Argument<string[]>("topic")
-        {
-            Description = "Names of the topics, or a regular expression. Default: all except internal topics.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
-        var time = new Option<string?>("--time") { Description = $"Adds the offset at this time: {OffsetTime.Help}.", HelpName = "WHEN" };
+        var names = Parameter.Words("topic", "Names of the topics, or a regular expression. Default: all except internal topics.");
+        var time = Parameter.WithValue<string?>("--time", "WHEN", $"Adds the offset at this time: {OffsetTime.Help}.");
         var filter = new PartitionFilter();
         var ifExists = IfExistsOption.Create();
         var watch = WatchOption.Create();

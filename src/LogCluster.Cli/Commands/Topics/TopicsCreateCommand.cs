@@ -13,16 +13,8 @@ internal static class TopicsCreateCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
-        var partitions = new Option<int?>("--partitions", "-p")
-        {
-            Description = "Number of partitions. Default: that of the cluster.",
-            HelpName = "N",
-        };
-        var replicas = new Option<short?>("--replicas", "-r")
-        {
-            Description = "Replicas of each partition. Default: that of the cluster.",
-            HelpName = "N",
-        };
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "Number of partitions. Default: that of the cluster.", "-p");
+        var replicas = Parameter.WithValue<short?>("--replicas", "N", "Replicas of each partition. Default: that of the cluster.", "-r");
         var configs = NamedValues.Option("--config", "A configuration value of the topic; repeatable.");
         var assignment = AssignmentOption.Option();
         var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
@@ -69,7 +61,7 @@ internal static class TopicsAlterCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var typed = new Argument<string>("topic") { Description = "Name of the topic, or a regular expression." };
-        var partitions = new Option<int?>("--partitions", "-p") { Description = "The new number of partitions.", HelpName = "N" };
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "The new number of partitions.", "-p");
         var assignment = AssignmentOption.Option();
         var changes = new ConfigChangeOptions();
         var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
@@ -129,11 +121,11 @@ internal static class TopicsAlterCommand
 internal static class AssignmentOption
 {
     public static Option<string?> Option() =>
-        new("--assignment")
-        {
-            Description = "The replicas of each partition: brokers separated by ':', partitions by ','.",
-            HelpName = "1:2,2:1",
-        };
+        Parameter.WithValue<string?>(
+            "--assignment",
+            "1:2,2:1",
+            "The replicas of each partition: brokers separated by ':', partitions by ','."
+        );
 
     public static List<List<int>> Parse(string text)
     {

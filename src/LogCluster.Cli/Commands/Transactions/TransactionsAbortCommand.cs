@@ -13,19 +13,10 @@ internal static class TransactionsAbortCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var ids = new Argument<string[]>("transactional-id")
-        {
-            Description = "Transactional ids. Their producers are fenced.",
-            Arity = ArgumentArity.ZeroOrMore,
-            DefaultValueFactory = _ => [],
-        };
+        var ids = Parameter.Words("transactional-id", "Transactional ids. Their producers are fenced.");
         var partitions = new TransactionPartitions("The partition of a transaction that no coordinator knows; see txn find-hanging.");
-        var startOffset = new Option<long?>("--start-offset")
-        {
-            Description = "The first offset of that transaction.",
-            HelpName = "OFFSET",
-        };
-        var producerId = new Option<long?>("--producer-id") { Description = "The producer of that transaction.", HelpName = "ID" };
+        var startOffset = Parameter.WithValue<long?>("--start-offset", "OFFSET", "The first offset of that transaction.");
+        var producerId = Parameter.WithValue<long?>("--producer-id", "ID", "The producer of that transaction.");
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "abort",
@@ -118,13 +109,14 @@ internal static class TransactionsFindHangingCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var partitions = new TransactionPartitions("Only this topic, or partitions of it (orders:0,1); repeatable.");
-        var broker = new Option<int?>("--broker-id") { Description = "Only partitions that this broker leads.", HelpName = "ID" };
-        var longest = new Option<int>("--max-transaction-timeout")
-        {
-            Description = "The longest timeout of producers, in minutes. A transaction that has been open for longer hangs, too.",
-            HelpName = "MINUTES",
-            DefaultValueFactory = _ => 15,
-        };
+        var broker = Parameter.WithValue<int?>("--broker-id", "ID", "Only partitions that this broker leads.");
+        var longest = Parameter
+            .WithValue<int>(
+                "--max-transaction-timeout",
+                "MINUTES",
+                "The longest timeout of producers, in minutes. A transaction that has been open for longer hangs, too."
+            )
+            .ByDefault(15);
         return new LogctlCommand(
             "find-hanging",
             "Finds transactions that are open in a partition, but unknown to their coordinator or open for too long.",
@@ -182,16 +174,10 @@ internal static class TransactionsFindHangingCommand
 /// <summary><c>--topic</c> and <c>--partition</c>, as in kafka-transactions.</summary>
 internal sealed class TransactionPartitions(string description)
 {
-    public Option<string[]> Topic { get; } =
-        new("--topic", "-t")
-        {
-            Description = description,
-            HelpName = "NAME[:N,...]",
-            DefaultValueFactory = _ => [],
-        };
+    public Option<string[]> Topic { get; } = Parameter.Repeatable("--topic", "NAME[:N,...]", description, "-t");
 
     public Option<int?> Partition { get; } =
-        new("--partition") { Description = "The partition of the topic, if --topic does not name it.", HelpName = "N" };
+        Parameter.WithValue<int?>("--partition", "N", "The partition of the topic, if --topic does not name it.");
 
     public bool IsGiven(CommandContext context) => context.IsGiven(Topic);
 

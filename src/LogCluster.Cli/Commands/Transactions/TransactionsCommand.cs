@@ -30,16 +30,16 @@ internal static class TransactionsListCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var olderThan = new Option<string?>("--older-than")
-        {
-            Description = "Only transactions that have been open for that long: 30s, 5m.",
-            HelpName = "DURATION",
-        };
-        var pattern = new Option<string?>("--pattern")
-        {
-            Description = "Only transactional ids that match this regular expression as a whole.",
-            HelpName = "REGEX",
-        };
+        var olderThan = Parameter.WithValue<string?>(
+            "--older-than",
+            "DURATION",
+            "Only transactions that have been open for that long: 30s, 5m."
+        );
+        var pattern = Parameter.WithValue<string?>(
+            "--pattern",
+            "REGEX",
+            "Only transactional ids that match this regular expression as a whole."
+        );
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "list",
