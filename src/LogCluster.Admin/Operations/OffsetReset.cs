@@ -75,7 +75,11 @@ public sealed class OffsetReset(AdminClient admin, string group)
     private async Task<IReadOnlyCollection<TopicPartition>> SelectAsync(IReadOnlyCollection<TopicPartition> selected)
     {
         var partitions = selected.Count > 0 ? selected : (await admin.Commits.FetchAsync(group)).Keys;
-        return partitions.Count > 0 ? partitions : throw new AdminException($"Group {group} has no committed offsets.");
+        if (partitions.Count > 0)
+            return partitions;
+        // Members that have not committed yet are the more useful reason.
+        await admin.Holds.RequireChangeableAsync(group);
+        throw new AdminException($"Group {group} has no committed offsets.");
     }
 }
 
