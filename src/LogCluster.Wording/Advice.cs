@@ -30,8 +30,8 @@ public static class Advice
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
-                _ when e is HeldForFanOutException held =>
-                    $"{e.Message} Go on with it, or add --cancel: logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
+                _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
+                    + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
                 _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",
                 _ => e.Message,
             };

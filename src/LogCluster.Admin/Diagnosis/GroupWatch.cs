@@ -27,9 +27,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
         var time = admin.Cluster.Time;
         var window = observation > TimeSpan.Zero ? observation.Value / 2 : DefaultWindow;
         var limit = observation ?? window + SampleInterval;
-        var notes = groups
-            .DistinctBy(group => group.Description.Group)
-            .ToDictionary(group => group.Description.Group, group => group.Notes, StringComparer.Ordinal);
+        var notes = groups.ToDictionary(group => group.Description.Group, group => group.Notes, StringComparer.Ordinal);
         await SampleAsync([.. groups.Select(group => group.Description)], notes, window);
         var startedAt = time.GetTimestamp();
         var open = FindUndecided();

@@ -129,7 +129,7 @@ public sealed record GroupLag(GroupDescription Description, IReadOnlyList<Partit
     public required IReadOnlyDictionary<TopicPartition, GroupOffset> Offsets { get; init; }
 }
 
-/// <summary>The lag of a group over its partitions with a commit: the sum in records, and the highest in seconds. Null is unknown.</summary>
+/// <summary>A group's lag in its partitions with a commit: the sum in records, and the highest in seconds. Null is unknown.</summary>
 public sealed record TotalLag(long? Records, double? Seconds)
 {
     public static TotalLag Of(IEnumerable<PartitionLag> lags) =>

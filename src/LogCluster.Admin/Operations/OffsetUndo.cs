@@ -4,7 +4,7 @@ using LogCluster.Admin.Positions;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Takes back the last reset or deletion of a group's offsets. That is a change, too, so a second undo takes back the first.</summary>
+/// <summary>Takes back the last reset or deletion of a group's offsets. A second undo takes back the first.</summary>
 public sealed class OffsetUndo(AdminClient admin, string group)
 {
     /// <param name="expectedTimeMs">The time of the change that a preview has shown. Another change is refused.</param>

@@ -4,7 +4,7 @@ using LogCluster.Admin.Search;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of those that can delete the records of a topic.</summary>
+/// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of those that can delete records.</summary>
 public sealed class SettingsChange(AdminClient admin, ResourceName resource)
 {
     private const string RetentionKey = "retention.ms";

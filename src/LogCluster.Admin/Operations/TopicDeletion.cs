@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Deletes topics with their records. It deletes by id, so a new topic with the same name survives.</summary>
 public sealed class TopicDeletion(AdminClient admin)
 {
-    /// <summary>Counts the records, and finds the groups and exchanges that depend on the topics, as far as the user may see them.</summary>
+    /// <summary>Counts the records, and finds the visible groups and exchanges that depend on the topics.</summary>
     public async Task<DeletionPlan> PlanAsync(IReadOnlyList<TopicInfo> topics)
     {
         var names = topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);

@@ -1,7 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
@@ -48,14 +47,14 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
 
     private async Task AddNotesAsync(OffsetFetchResponse response, bool withVerdicts, Access access)
     {
-        var groups = response
+        var served = response
             .Groups.Where(group => group.ErrorCode == ErrorCode.None)
             .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
             .ToList();
-        var all = await monitor.NotesOfAsync(groups.ConvertAll(group => group.GroupId), withVerdicts, topic =>
+        var all = await monitor.NotesOfAsync(served.ConvertAll(group => group.GroupId), withVerdicts, topic =>
             access.Allows(AclOperation.Describe, Resource.Topic(topic))
         );
-        foreach (var (group, notes) in groups.Zip(all))
+        foreach (var (group, notes) in served.Zip(all))
         {
             group.Notes = VersionPrefix.Encode(notes);
             group.ErrorCode = notes is null ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.None;

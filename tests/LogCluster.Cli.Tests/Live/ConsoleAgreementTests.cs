@@ -23,7 +23,8 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
     {
         await Logctl.LinesAsync("topics create paid checks");
         await Logctl.LinesAsync(
-            "exchanges create halves --bind paid --config exchange.check.topic=checks --config exchange.check.interval.ms=1000 --config exchange.check.attempts=1000"
+            "exchanges create halves --bind paid --config exchange.check.topic=checks "
+                + "--config exchange.check.interval.ms=1000 --config exchange.check.attempts=1000"
         );
         await Logctl.LinesAsync("produce halves --delay 1h", "later\nlater still");
         for (var id = 1; id <= 3; id++)

@@ -2,7 +2,7 @@ using System.CommandLine;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Declares the usual kinds of options and arguments. A help name stands for the value in the help, as in <c>--to WHERE</c>.</summary>
+/// <summary>Declares the usual kinds of options and arguments. A help name stands for the value, as in <c>--to WHERE</c>.</summary>
 internal static class Parameter
 {
     public static Option<T> WithValue<T>(string name, string helpName, string description, params string[] aliases) =>

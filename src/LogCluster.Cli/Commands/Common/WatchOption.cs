@@ -100,7 +100,7 @@ internal static class ExecuteOption
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 
-    /// <summary>Ends the output of a change. A dry run shows all warnings; a real one only says that it created a group or undid a change.</summary>
+    /// <summary>Ends the output of a change. A dry run shows all warnings, a real run only a new group or an undone change.</summary>
     public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
     {
         context.Warn(warnings.Where(warning => !context.Get(execute) || warning is PlanWarning.GroupCreated or PlanWarning.ChangeUndone));

@@ -1,6 +1,5 @@
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
