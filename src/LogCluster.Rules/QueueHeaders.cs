@@ -16,6 +16,10 @@ public static class QueueHeaders
     public const string DeadTopic = "x-dead-letter-topic";
 
     public const string DeadReason = "x-dead-letter-reason";
+
+    /// <summary>The headers of a queue's dead letter begin with this (KIP-1191).</summary>
+    public const string DeadLetterPrefix = "__dlq.errors.";
+
     public const string RoutingKey = "x-routing-key";
     public const string DelayMs = "x-delay-ms";
     public const string DeliverAt = "x-deliver-at";
@@ -28,6 +32,9 @@ public static class QueueHeaders
     public const string MessageId = "x-message-id";
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";
+
+    /// <summary>The time to live of a record in a queue. Its readers compare bytes.</summary>
+    public static ReadOnlySpan<byte> TtlMs => "x-ttl-ms"u8;
 }
 
 /// <summary>One delivery of an exchange, as EXCHANGE:PARTITION:OFFSET:TARGET.</summary>

@@ -39,7 +39,9 @@ public sealed class BrokerConnection : IDisposable
 
     public bool IsBroken => _client.IsBroken;
 
-    /// <summary>Throws <see cref="IOException"/> when there is no broker at the address.</summary>
+    /// <summary>
+    /// Connects to a broker, and learns its versions. Throws <see cref="IOException"/> when there is no broker at the address.
+    /// </summary>
     public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout)
     {
         var client = await BrokerClient.ConnectAsync(access.Dialer, address, access.ClientId, access.Time, timeout);

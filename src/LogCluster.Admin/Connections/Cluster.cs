@@ -261,7 +261,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>
-    /// Throws <see cref="TimeoutException"/> if the broker finds no controller, and <see cref="IOException"/> if the broker itself is gone.
+    /// Asks one broker about the metadata quorum. Throws <see cref="TimeoutException"/> if the broker finds no controller, and
+    /// <see cref="IOException"/> if the broker itself is gone.
     /// </summary>
     private async Task<QuorumInfo> RequestQuorumAsync(PeerAddress broker)
     {
@@ -373,7 +374,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 }
 
-/// <summary>No broker of the bootstrap list responds. That may change within seconds.</summary>
+/// <summary>Thrown when no broker of the bootstrap list responds. That may change within seconds.</summary>
 /// <param name="faults">One for each address.</param>
 public sealed class NoBrokerException(IReadOnlyList<IOException> faults)
     : AdminException(

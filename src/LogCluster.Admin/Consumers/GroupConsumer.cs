@@ -61,7 +61,7 @@ public sealed class GroupConsumer(
         }
     }
 
-    /// <summary>Only records that the caller has processed are committed.</summary>
+    /// <summary>Notes that the caller has processed the records so far. Only such records are committed.</summary>
     private void MarkProcessed()
     {
         if (_current is not { } record)

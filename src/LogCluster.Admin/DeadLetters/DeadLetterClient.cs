@@ -86,7 +86,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     /// <summary>The origin may be a later topic of the same name. Only our own dead letters state its id.</summary>
     private static DeadLetter Restore(DeadLetter letter, (ConsumedRecord? Record, Uuid TopicId) found)
     {
-        var (original, statedId) = (found.Record, letter.Record.HeaderText("__dlq.errors.topic.id"));
+        var (original, statedId) = (found.Record, letter.Record.HeaderText($"{QueueHeaders.DeadLetterPrefix}topic.id"));
         if (statedId is null && letter.IsPointer && original?.TimestampMs > letter.Record.TimestampMs + ClockSlackMs)
             throw new AdminException(
                 $"The dead letter at offset {letter.Record.Offset} of {letter.Record.Partition} points to a newer record, "

@@ -14,14 +14,14 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
 
     public static IReadOnlyList<DeadLetterFormat> All { get; } =
     [
-        new(Kafka, "__dlq.errors.*")
+        new(Kafka, $"{QueueHeaders.DeadLetterPrefix}*")
         {
-            Topic = "__dlq.errors.topic",
-            Partition = "__dlq.errors.partition",
-            Offset = "__dlq.errors.offset",
-            Group = "__dlq.errors.group",
-            Attempts = "__dlq.errors.delivery.count",
-            Message = "__dlq.errors.message",
+            Topic = $"{QueueHeaders.DeadLetterPrefix}topic",
+            Partition = $"{QueueHeaders.DeadLetterPrefix}partition",
+            Offset = $"{QueueHeaders.DeadLetterPrefix}offset",
+            Group = $"{QueueHeaders.DeadLetterPrefix}group",
+            Attempts = $"{QueueHeaders.DeadLetterPrefix}delivery.count",
+            Message = $"{QueueHeaders.DeadLetterPrefix}message",
         },
         new("LogCluster", "x-dead-letter-*") { Topic = QueueHeaders.DeadTopic, Message = QueueHeaders.DeadReason },
         new("Kafka Connect", "__connect.errors.*")

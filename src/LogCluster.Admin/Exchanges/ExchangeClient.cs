@@ -76,7 +76,7 @@ public sealed class ExchangeClient(AdminClient admin)
             {
                 answer.ErrorCode.ThrowIfError($"Exchange {name}");
                 reports[answer.PartitionIndex] = VersionPrefix.Decode<ExchangeReport>(answer.Exchange)
-                    ?? new() { Obstacles = ["a node of Kafka leads a partition, and delivers nothing"] };
+                    ?? new() { WaitReasons = ["a node of Kafka leads a partition, and delivers nothing"] };
             }
 
             return [.. byRetry[true].Select(answer => (new TopicPartition(name, answer.PartitionIndex), answer.ErrorCode))];
@@ -97,7 +97,7 @@ public sealed class ExchangeClient(AdminClient admin)
             reports.Sum(report => report.InDoubt),
             reports.Sum(report => report.Undelivered),
             reports.Max(report => report.LateMs),
-            [.. reports.SelectMany(report => report.Obstacles).Distinct(StringComparer.Ordinal)],
+            [.. reports.SelectMany(report => report.WaitReasons).Distinct(StringComparer.Ordinal)],
             [.. PendingMessage.Of(byPartition).Take(pendingMax)]
         );
     }

@@ -134,7 +134,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         }
     }
 
-    /// <summary>Throws <see cref="AdminException"/> when the group does not exist.</summary>
+    /// <summary>Returns the state and the members of a group. Throws <see cref="AdminException"/> when the group does not exist.</summary>
     public async Task<GroupDescription> DescribeAsync(string group)
     {
         if (await FindAsync(group) is { } found)
@@ -243,7 +243,10 @@ public sealed record GroupDescription(string Group, string State, string Protoco
 
     public bool IsActive => Members.Count > 0 || State is not ("Empty" or "Dead");
 
-    /// <summary>Throws <see cref="AdminException"/> and names the members, if there are any: they would overwrite the change.</summary>
+    /// <summary>
+    /// Checks that the group has no members. Throws <see cref="AdminException"/> and names the members, if there are any: they would
+    /// overwrite the change.
+    /// </summary>
     public void RequireInactive(AdminFault fault = AdminFault.Other)
     {
         if (IsActive)

@@ -51,7 +51,9 @@ internal sealed class QueueClient(Cluster cluster)
                 .FirstOrDefault(code => code != ErrorCode.None, response.Body.ErrorCode);
         });
 
-    /// <summary>Throws <see cref="AdminException"/> unless the partitions are whole topics.</summary>
+    /// <summary>
+    /// Deletes the state of a queue for these partitions. Throws <see cref="AdminException"/> unless the partitions are whole topics.
+    /// </summary>
     public async Task<ErrorCode> TryDeleteAsync(string group, IReadOnlyCollection<TopicPartition> partitions)
     {
         var topics = partitions.Select(partition => partition.Topic).ToHashSet(StringComparer.Ordinal);
@@ -77,10 +79,10 @@ internal sealed class QueueClient(Cluster cluster)
 public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
 {
     /// <summary>Why its dead letters wait, as the end of a sentence; empty if they do not.</summary>
-    public string Obstacle { get; private init; } = "";
+    public string WaitReason { get; private init; } = "";
 
     public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;
 
     internal static QueueState Of(long lag, QueueNotes? notes) =>
-        new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead) { Obstacle = notes?.Obstacle ?? "" };
+        new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead) { WaitReason = notes?.WaitReason ?? "" };
 }

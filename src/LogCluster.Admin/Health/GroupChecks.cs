@@ -17,7 +17,7 @@ internal static class GroupChecks
         {
             if (
                 (await admin.Commits.FetchAsync(queue.Group))
-                    .Values.Select(offset => offset.Queue?.Obstacle)
+                    .Values.Select(offset => offset.Queue?.WaitReason)
                     .FirstOrDefault(text => text?.Length > 0) is
                 { } obstacle
             )

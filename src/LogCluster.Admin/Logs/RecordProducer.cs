@@ -94,7 +94,7 @@ public sealed record ProducerSettings
 
     public const short AllReplicas = -1;
 
-    /// <summary>-1: all in-sync replicas acknowledge; 1: the leader does; 0: there is no response.</summary>
+    /// <summary>The acknowledgements that a write waits for: -1 for all in-sync replicas, 1 for the leader, and 0 for none.</summary>
     public short Acks { get; init; } = AllReplicas;
 
     /// <summary>

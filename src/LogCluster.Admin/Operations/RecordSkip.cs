@@ -52,7 +52,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
             record.Value,
             [
                 .. record.Headers.Select(header => RecordHeader.Of(header.Key, header.Value)),
-                .. facts.Select(fact => RecordHeader.OfText($"__dlq.errors.{fact.Name}", $"{fact.Value}")),
+                .. facts.Select(fact => RecordHeader.OfText($"{QueueHeaders.DeadLetterPrefix}{fact.Name}", $"{fact.Value}")),
             ]
         );
         await producer.FlushAsync();

@@ -127,7 +127,10 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         return await _exchanges.RequireAsync(ExchangeName);
     }
 
-    /// <summary>Throws if the group has moved or a topic was replaced, because a hand-back would then skip or repeat records.</summary>
+    /// <summary>
+    /// Finds how far the fan-out has come. Throws if the group has moved or a topic was replaced, because a hand-back would then skip or
+    /// repeat records.
+    /// </summary>
     public async Task<FanOutProgress> MeasureAsync(ExchangeInfo exchange)
     {
         // In this order: once nothing is left to copy, the end offsets are final.
@@ -143,11 +146,11 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             reports.Sum(report => report.SourceCopied - report.Undelivered),
             ends.Sum(end => Math.Min(end.Value.Offset, drained.GetValueOrDefault(end.Key).Offset)),
             reports.Sum(report => report.SourceLost),
-            reports.SelectMany(report => report.Obstacles).FirstOrDefault()
+            reports.SelectMany(report => report.WaitReasons).FirstOrDefault()
         );
         if (reports.Any(report => !report.SourceId.IsZero && report.SourceId != metadata.Require(topic).Id))
             throw Broken($"Topic {topic} was replaced");
-        if (progress is { Uncopied: 0, Obstacle: null } && ends.Values.Sum(end => end.Offset) != progress.Copied)
+        if (progress is { Uncopied: 0, WaitReason: null } && ends.Values.Sum(end => end.Offset) != progress.Copied)
             throw Broken($"Topic {Target} was replaced or written to");
         var isHandedBack = progress.IsDone && places.TrueForAll(place => place.First >= place.Second.To);
         return isHandedBack || places.TrueForAll(place => place.First == place.Second.From)
@@ -231,8 +234,8 @@ public sealed class HeldForFanOutException(string group, string topic)
 
 /// <summary>How far a fan-out is, in offsets.</summary>
 /// <param name="Lost">Retention deleted them before they were copied.</param>
-/// <param name="Obstacle">Why the copying waits; null if it does not.</param>
-public sealed record FanOutProgress(long Uncopied, long Copied, long Drained, long Lost, string? Obstacle)
+/// <param name="WaitReason">Why the copying waits; null if it does not.</param>
+public sealed record FanOutProgress(long Uncopied, long Copied, long Drained, long Lost, string? WaitReason)
 {
-    public bool IsDone => this is { Uncopied: 0, Obstacle: null } && Drained == Copied;
+    public bool IsDone => this is { Uncopied: 0, WaitReason: null } && Drained == Copied;
 }

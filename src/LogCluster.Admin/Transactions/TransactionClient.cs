@@ -40,7 +40,8 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
     }
 
     /// <summary>
-    /// Throws <see cref="AdminException"/> when the transactional id does not exist, or has no coordinator that could know it.
+    /// Returns the state of a transactional id. Throws <see cref="AdminException"/> when the transactional id does not exist, or has no
+    /// coordinator that could know it.
     /// </summary>
     public async Task<TransactionInfo> DescribeAsync(string id)
     {

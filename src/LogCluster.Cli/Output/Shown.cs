@@ -29,6 +29,6 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
 
     public static Shown Bytes(long? bytes, Tone tone = Tone.Plain) => new(bytes, bytes is null ? null : Units.Size(bytes.Value), tone);
 
-    /// <summary>In red if <paramref name="isBad"/>, and plain otherwise.</summary>
+    /// <summary>Shows a value in red if <paramref name="isBad"/>, and plain otherwise.</summary>
     public static Shown BadIf(bool isBad, object? value) => new(value, Tone: isBad ? Tone.Bad : Tone.Plain);
 }

@@ -153,7 +153,7 @@ internal sealed class Exchange
             InDoubt = State.InDoubt,
             Undelivered = State.Unroutable + outboxes.Sum(outbox => outbox.Stored.Count),
             LateMs = Math.Max(0, _context.NowMs - oldestMs),
-            Obstacles =
+            WaitReasons =
             [
                 .. outboxes
                     .Where(outbox => outbox.WaitReason is not null)
@@ -161,11 +161,11 @@ internal sealed class Exchange
             ],
         };
         if (_source?.WaitReason is { } reason)
-            report.Obstacles.Add(reason);
+            report.WaitReasons.Add(reason);
         if (State.Unroutable > 0)
-            report.Obstacles.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
+            report.WaitReasons.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
         if (State.Abandoned > 0)
-            report.Obstacles.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
+            report.WaitReasons.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
         var due = outboxes
             .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Stored.Topic}", message.DueMs))
             .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));

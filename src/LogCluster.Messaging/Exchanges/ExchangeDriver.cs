@@ -67,7 +67,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             try
             {
-                return _exchange?.Report(pendingMax, id) ?? (_lastReport.Obstacles.Count > 0 ? _lastReport : null);
+                return _exchange?.Report(pendingMax, id) ?? (_lastReport.WaitReasons.Count > 0 ? _lastReport : null);
             }
             catch (IOException)
             {
@@ -138,7 +138,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 Undelivered = report.Undelivered,
                 SourceLeft = report.SourceLeft,
                 LateMs = report.LateMs + (long)Tick.TotalMilliseconds,
-                Obstacles = [failure.Message.TrimEnd('.')],
+                WaitReasons = [failure.Message.TrimEnd('.')],
             }
         );
         if (failure is not IOException)
@@ -147,7 +147,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private void Publish(ExchangeReport report)
     {
-        foreach (var reason in report.Obstacles.Except(_lastReport.Obstacles, StringComparer.Ordinal))
+        foreach (var reason in report.WaitReasons.Except(_lastReport.WaitReasons, StringComparer.Ordinal))
             LogExchangeStuck(_logger, partition.TopicPartition, reason);
         _lastReport = report;
     }

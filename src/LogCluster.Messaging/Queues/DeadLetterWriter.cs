@@ -5,6 +5,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Queues;
 
@@ -14,7 +15,6 @@ namespace LogCluster.Messaging.Queues;
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
-    private const string HeaderPrefix = "__dlq.errors.";
     private const string EnableKey = "errors.deadletterqueue.group.enable";
     private const int ShipmentBytesMax = 1 << 20;
 
@@ -180,7 +180,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         foreach (var (letter, copy) in letters.Zip(copies))
         {
             var pointer = new OutgoingRecord(null, null, HeadersOf(letter));
-            var own = copy?.Headers.Where(header => !header.Key.StartsWith(HeaderPrefix, StringComparison.Ordinal)) ?? [];
+            var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
             var whole = (copy ?? pointer) with { Headers = [.. own, .. pointer.Headers] };
             yield return whole.SizeBytesMax <= bytesMax ? whole : pointer;
         }
@@ -207,6 +207,6 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             Of("topic.id", $"{queue.Source.TopicId}"),
         ];
 
-        static RecordHeader Of(string name, string value) => RecordHeader.OfText(HeaderPrefix + name, value);
+        static RecordHeader Of(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);
     }
 }

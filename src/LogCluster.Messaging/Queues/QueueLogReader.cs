@@ -6,6 +6,7 @@ using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.Storage;
 using LogCluster.Storage.Segments;
 
@@ -100,7 +101,7 @@ public sealed class QueueLogReader(Partition partition)
         foreach (var header in record.Headers)
         {
             if (
-                header.KeyUtf8.SequenceEqual("x-ttl-ms"u8)
+                header.KeyUtf8.SequenceEqual(QueueHeaders.TtlMs)
                 && long.TryParse(header.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var ownMs)
             )
                 ttlMs = Math.Min(ttlMs, ownMs);

@@ -220,7 +220,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         var isSame =
             !_mustWrite
             && !window.HasChanges
-            && last.Obstacle == waitReason
+            && last.WaitReason == waitReason
             && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
                 == (window.AcquiredCount, window.WaitingCount, window.DeadCount, InFlight);
         if (isSame && NowMs < _verifyAtMs)
@@ -241,7 +241,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
                 InFlight = InFlight,
-                Obstacle = waitReason,
+                WaitReason = waitReason,
             },
         };
     }

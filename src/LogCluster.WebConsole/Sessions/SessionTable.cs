@@ -10,7 +10,7 @@ internal sealed class SessionTable : IDisposable
 {
     private const int SessionsPerUserMax = 16;
 
-    /// <summary>For all searches, traces and counts together, which then take a small part of one core.</summary>
+    /// <summary>The limit for all searches, traces and counts together, which then take a small part of one core.</summary>
     private const int ReadBytesPerSecond = 100 << 20;
     private static readonly TimeSpan IdleMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan AgeMax = TimeSpan.FromHours(12);
@@ -29,7 +29,9 @@ internal sealed class SessionTable : IDisposable
 
     public IConsoleAccess Access { get; }
 
-    /// <summary>Null if the browser has to log in. Without logins all browsers share one session.</summary>
+    /// <summary>
+    /// Returns the session of a request. Null if the browser has to log in. Without logins all browsers share one session.
+    /// </summary>
     public async Task<Session?> FindAsync(HttpContext context)
     {
         if (_sessions.TryGetValue(SecretOf(context), out var session) || Access.Kind != LoginKind.None)

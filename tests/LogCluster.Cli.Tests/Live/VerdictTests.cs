@@ -3,7 +3,6 @@ using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Interop.Brokers;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Rules;

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Rules;
@@ -54,6 +55,8 @@ public sealed class ClosingTests
     private sealed class Muting : IRequestProcessor
     {
         public List<ApiKey> Started { get; } = [];
+
+        public bool OutlastsClose(PooledBuffer frame) => new ApiTable([], authorizer: null!, metrics: null).OutlastsClose(frame);
 
         public RequestRun Start(PooledBuffer frame, Connection connection)
         {

@@ -232,7 +232,7 @@ public static class ExchangeScenario
                 response =>
                 {
                     var report = VersionPrefix.Decode<ExchangeReport>(response.Topics[0].Partitions[0].Exchange);
-                    if (report is not { Pending: [], Obstacles: [] } || report.Position <= end || Cluster.FindProblem() is not null)
+                    if (report is not { Pending: [], WaitReasons: [] } || report.Position <= end || Cluster.FindProblem() is not null)
                         return ErrorCode.RequestTimedOut;
                     return report is { Delayed: 0, Prepared: 0, InDoubt: 0, Undelivered: 0 }
                         ? ErrorCode.None

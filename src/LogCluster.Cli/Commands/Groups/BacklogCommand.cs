@@ -97,7 +97,7 @@ internal static class BacklogCommand
                 Say(
                     $"{now.Uncopied} to copy, {now.Copied} copied, {now.Drained} "
                         + $"drained{(now.Lost > 0 ? $", {now.Lost} LOST to retention" : "")}"
-                        + (now.Obstacle is null ? "" : $"; {now.Obstacle}")
+                        + (now.WaitReason is null ? "" : $"; {now.WaitReason}")
                 );
             shown = now;
         }

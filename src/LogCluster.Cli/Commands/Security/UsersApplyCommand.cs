@@ -86,7 +86,10 @@ internal static class UsersApplyCommand
 /// <summary>A user as a file describes it. Without a password it logs in some other way, or keeps the one that it has.</summary>
 internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<Acl> Acls)
 {
-    /// <summary>Throws <see cref="LogctlException"/> with one plain sentence. Relative paths begin at the file's directory.</summary>
+    /// <summary>
+    /// Reads the users from a file. Throws <see cref="LogctlException"/> with one plain sentence. Relative paths begin at the file's
+    /// directory.
+    /// </summary>
     public static IReadOnlyList<WantedUser> Read(FileInfo file)
     {
         try

@@ -123,7 +123,7 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
     /// <summary>The entry has the settings of a group instead.</summary>
     public bool IsGroup { get; private init; }
 
-    /// <summary>Throws <see cref="LogctlException"/> with one plain sentence.</summary>
+    /// <summary>Reads the topics from a file. Throws <see cref="LogctlException"/> with one plain sentence.</summary>
     public static IReadOnlyList<WantedTopic> Read(FileInfo file)
     {
         try
