@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
