@@ -164,4 +164,36 @@ public sealed class PartitionLogTests
         Assert.Equal(4, loaded.LogStartOffset);
         Assert.Equal(TestLog.Epoch, loaded.LeaderEpochs.EpochAt(4));
     }
+
+    /// <summary>Epoch 1 began at offset 10, and compaction has removed its records up to 18. Epoch 2 begins at 20.</summary>
+    [Theory]
+    [InlineData(3, false)]
+    [InlineData(3, true)]
+    [InlineData(15, false)]
+    [InlineData(20, false)]
+    [InlineData(21, true)]
+    public void Epochs_that_a_crash_brings_back_start_no_later_than_they_did(long advancedTo, bool isDiskFull)
+    {
+        var test = new TestLog();
+        foreach (var (baseOffset, records, epoch) in new[] { (0, 10, 0), (19, 1, 1), (20, 2, 2) })
+            Assert.True(test.Log.AppendAsFollower(TestBatch.Of(records, baseOffset: baseOffset, leaderEpoch: epoch), test.NowMs).Succeeded);
+        test.Log.Flush(test.NowMs);
+        Storage.Checkpoints.EpochStart[] epochs = [new(new(0), 0), new(new(1), 10), new(new(2), 20)];
+        var current = epochs.Last(entry => entry.StartOffset <= advancedTo) with { StartOffset = advancedTo };
+        Storage.Checkpoints.LeaderEpochCheckpoint.Write(
+            test.Disk,
+            TestLog.Directory,
+            [current, .. epochs.Where(entry => entry.StartOffset > advancedTo)]
+        );
+        test.Disk.Faults.IsFull = path => isDiskFull && path.Contains("leader-epoch", StringComparison.Ordinal);
+
+        using var loaded = PartitionLog.Open(
+            test.Disk,
+            TestLog.Directory,
+            test.Log.Partition,
+            test.Log.Config,
+            new() { RecoveryPoint = 22 }
+        );
+        Assert.Equal(epochs, loaded.LeaderEpochs.Entries);
+    }
 }

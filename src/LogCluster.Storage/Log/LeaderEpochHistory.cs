@@ -127,6 +127,14 @@ public sealed class LeaderEpochHistory
         TruncateFromStart(logStartOffset);
     }
 
+    /// <summary>Replaces the first entry with these while the log is being opened. A full disk must not prevent that either.</summary>
+    internal void ReplaceOldest(List<EpochStart> entries)
+    {
+        _mayStayStale = true;
+        Replace([.. entries, .. _entries.AsSpan(1)]);
+        _mayStayStale = false;
+    }
+
     /// <summary>Removes epochs that start at or above the new log end offset.</summary>
     internal void TruncateFromEnd(long logEndOffset)
     {

@@ -66,8 +66,10 @@ internal sealed class LogLoader
             logEndOffset = logStartOffset;
         }
 
-        if ((_epochsLost || EpochsStartLate(segments[0], logStartOffset)) && logEndOffset > segments[0].BaseOffset)
+        if (_epochsLost && logEndOffset > segments[0].BaseOffset)
             RebuildEpochs(segments);
+        else if (!_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && oldest.StartOffset > logStartOffset)
+            RestoreFirstEpochs(segments, oldest);
         _epochs.TrimTo(logStartOffset, logEndOffset);
         // A crash may bring back snapshots that were deleted together with truncated records.
         _snapshots.DeleteAbove(_recoveredFrom is null ? logEndOffset : segments[^1].BaseOffset);
@@ -345,16 +347,42 @@ internal sealed class LogLoader
         if (epoch > _epochs.Latest)
             _epochs.Assign(epoch, baseOffset);
         else if (epoch != LeaderEpoch.None && baseOffset >= _options.LogStartOffset && _epochs.EpochAt(baseOffset) != epoch)
-            _epochsLost = true;
+            _epochsLost = !IsBeforeEpochs(epoch, baseOffset);
     }
 
-    /// <summary>A crash may undo a new log start offset that the epochs have followed. The first records then lack theirs.</summary>
-    private bool EpochsStartLate(LogSegment first, long logStartOffset)
+    /// <summary>True for a batch that a crash has brought back; <see cref="RestoreFirstEpochs"/> finds its epoch.</summary>
+    private bool IsBeforeEpochs(LeaderEpoch epoch, long baseOffset) =>
+        !_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && baseOffset < oldest.StartOffset && epoch <= oldest.Epoch;
+
+    /// <summary>
+    /// Finds the epochs of the records before the oldest stored one: a crash may undo a new log start offset that the epochs have followed.
+    /// The stored entries stay, because the batches of a compacted log no longer show where an epoch began. For the same reason an epoch
+    /// that follows a gap starts at the beginning of the gap: a later start would let a follower keep records that were never committed.
+    /// </summary>
+    private void RestoreFirstEpochs(List<LogSegment> segments, EpochStart oldest)
     {
-        if (_options.WasCleanlyClosed || _epochs.Entries is not [var oldest, ..] || oldest.StartOffset <= logStartOffset)
-            return false;
-        var walker = new BatchWalker(first.File, 0, first.SizeBytes, stackalloc byte[BatchWalker.BufferBytes]);
-        return walker.MoveNext() && walker.Current.BaseOffset < oldest.StartOffset && walker.Current.LeaderEpoch != LeaderEpoch.None;
+        var found = new List<EpochStart>();
+        long? endOffset = null;
+        Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
+        foreach (var segment in segments.TakeWhile(segment => segment.BaseOffset < oldest.StartOffset))
+        {
+            var walker = new BatchWalker(segment.File, 0, segment.SizeBytes, buffer);
+            while (walker.MoveNext() && walker.Current.BaseOffset < oldest.StartOffset)
+            {
+                var epoch = walker.Current.LeaderEpoch;
+                if (epoch == LeaderEpoch.None || epoch > oldest.Epoch)
+                    return;
+                if (found.Count == 0 || epoch > found[^1].Epoch)
+                    found.Add(new(epoch, endOffset ?? walker.Current.BaseOffset));
+                endOffset = walker.Current.NextOffset;
+            }
+        }
+
+        if (endOffset is not { } end)
+            return;
+        if (found[^1].Epoch < oldest.Epoch)
+            found.Add(oldest with { StartOffset = Math.Min(end, oldest.StartOffset) });
+        _epochs.ReplaceOldest(found);
     }
 
     private void RebuildEpochs(List<LogSegment> segments)
