@@ -26,11 +26,6 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private const string WaitParameter = "?wait=";
     private const int WaitSecondsMax = 600;
 
-    private static readonly HttpPage Unknown = HttpPage.Error(
-        404,
-        "There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."
-    );
-
     public void Map(WebApplication app)
     {
         var groups = new GroupPages(node);
@@ -45,12 +40,25 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         Page("/groups/{**rest}", (context, access) =>
             context.Request.RouteValues["rest"] is string and [_, .., '/', 'l', 'a', 'g'] and var rest
                 ? groups.LagAsync(access, rest[..^"/lag".Length])
-                : Task.FromResult(Unknown)
+                : NotFound(context, access)
         );
-        Page("/{**rest}", (_, _) => Task.FromResult(Unknown));
+        Page("/{**rest}", NotFound);
 
-        void Page(string route, Func<HttpContext, Access, Task<HttpPage>> page) => app.Map(route, context => ServeAsync(context, page));
+        void Page(string route, Func<HttpContext, Access, Task<HttpPage>> page) =>
+            app.Map(route, context => ServeAsync(context, IsSpelledAs(route, context.Request.Path.Value ?? "/") ? page : NotFound));
     }
+
+    /// <summary>Routing ignores case and a last slash, but a proxy that blocks a page may not.</summary>
+    private static bool IsSpelledAs(string route, string path) =>
+        route.Split('{') is [var prefix, _] ? path.StartsWith(prefix, StringComparison.Ordinal) : path == route;
+
+    private static Task<HttpPage> NotFound(HttpContext context, Access access) =>
+        Task.FromResult(
+            HttpPage.Error(
+                404,
+                "There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."
+            )
+        );
 
     /// <summary>An announcement holds up the stops of other nodes.</summary>
     internal static bool MayAnnounceStop(Caller caller, bool hasClusterAction) =>

@@ -29,6 +29,25 @@ public sealed class HttpTests
     }
 
     [Fact]
+    public async Task Each_port_serves_only_its_own_pages()
+    {
+        var (metrics, console) = ($"127.0.0.1:{Ports.Free()}", $"127.0.0.1:{Ports.Free()}");
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener={metrics}",
+            $"logcluster.console.listener={console}"
+        );
+        await Wait.UntilAsync(() => broker.Lines.Any(line => line.Contains("The console listens", StringComparison.Ordinal)));
+        Assert.Equal(HttpStatusCode.OK, (await Http.GetAsync($"http://{console}/api/session")).StatusCode);
+        Assert.Equal("text/html", (await Http.GetAsync($"http://{console}/metrics")).Content.Headers.ContentType?.MediaType);
+        foreach (var path in new[] { "/", "/index.html", "/api/session", "/METRICS", "/log/", "/GROUPS/g/lag", "/groups/" })
+        {
+            var response = await Http.GetAsync($"http://{metrics}{path}");
+            Assert.Equal((path, HttpStatusCode.NotFound), (path, response.StatusCode));
+            Assert.Contains("There are /health/live", await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public async Task Silent_connections_do_not_fail_a_probe()
     {
         var port = Ports.Free();
