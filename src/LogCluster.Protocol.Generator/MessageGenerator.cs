@@ -29,9 +29,17 @@ public sealed class MessageGenerator : IIncrementalGenerator
 
     public void Initialize(IncrementalGeneratorInitializationContext context)
     {
+        var shared = context
+            .AdditionalTextsProvider.Where(static file => Path.GetFileName(file.Path) == "Shared.kmsg")
+            .Select(TextOf)
+            .Collect();
         var files = context
             .AdditionalTextsProvider.Where(static file => file.Path.EndsWith(".kmsg", StringComparison.OrdinalIgnoreCase))
-            .Select(static (file, cancellation) => SchemaParser.Parse(file.Path, file.GetText(cancellation)?.ToString() ?? ""))
+            .Combine(shared)
+            .Select(
+                static (both, cancellation) =>
+                    SchemaParser.Parse(both.Left.Path, TextOf(both.Left, cancellation), string.Concat(both.Right))
+            )
             .WithTrackingName(FilesStep);
         context.RegisterSourceOutput(files, EmitFile);
 
@@ -50,6 +58,8 @@ public sealed class MessageGenerator : IIncrementalGenerator
             .WithTrackingName(RecordsStep);
         context.RegisterSourceOutput(records, EmitRecords);
     }
+
+    private static string TextOf(AdditionalText file, CancellationToken cancellation) => file.GetText(cancellation)?.ToString() ?? "";
 
     private static IEnumerable<RecordType> RecordTypes(ImmutableArray<SchemaFile> files) =>
         files

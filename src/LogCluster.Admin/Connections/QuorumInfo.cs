@@ -38,8 +38,7 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
 
     public bool IsVoter(int node) => Partition.CurrentVoters.Exists(voter => voter.ReplicaId == node);
 
-    public IReadOnlyList<DescribeQuorumResponse.Listener> ListenersOf(int node) =>
-        response.Nodes.Find(known => known.NodeId == node)?.Listeners ?? [];
+    public IReadOnlyList<Shared.VoterListener> ListenersOf(int node) => response.Nodes.Find(known => known.NodeId == node)?.Listeners ?? [];
 
     public List<string> EndpointsOf(int node) =>
         [.. ListenersOf(node).Select(listener => $"{listener.Name}://{listener.Host}:{listener.Port}")];

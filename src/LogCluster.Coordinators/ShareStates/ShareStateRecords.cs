@@ -25,16 +25,7 @@ internal static class ShareStateRecords
                     CreateTimestamp = nowMs,
                     WriteTimestamp = nowMs,
                     Notes = VersionPrefix.Encode(state.Notes),
-                    StateBatches =
-                    [
-                        .. state.Ranges.Select(range => new ShareSnapshotValue.StateBatch
-                        {
-                            FirstOffset = range.First,
-                            LastOffset = range.Last,
-                            DeliveryState = (sbyte)range.State,
-                            DeliveryCount = range.DeliveryCount,
-                        }),
-                    ],
+                    StateBatches = [.. state.Ranges.Select(range => range.ToBatch())],
                 }
             )
         );
@@ -51,16 +42,7 @@ internal static class ShareStateRecords
                     StartOffset = change.StartOffset,
                     DeliveryCompleteCount = change.DoneCount,
                     Notes = VersionPrefix.Encode(change.Notes),
-                    StateBatches =
-                    [
-                        .. change.Ranges.Select(range => new ShareUpdateValue.StateBatch
-                        {
-                            FirstOffset = range.First,
-                            LastOffset = range.Last,
-                            DeliveryState = (sbyte)range.State,
-                            DeliveryCount = range.DeliveryCount,
-                        }),
-                    ],
+                    StateBatches = [.. change.Ranges.Select(range => range.ToBatch())],
                 }
             )
         );
@@ -92,24 +74,14 @@ internal static class ShareStateRecords
         new(value.StateEpoch, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
             Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
-            Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
-                batch.FirstOffset,
-                batch.LastOffset,
-                (DeliveryState)batch.DeliveryState,
-                batch.DeliveryCount
-            )),
+            Ranges = value.StateBatches.ConvertAll(StateRange.From),
         };
 
     private static ShareState ChangeOf(ShareUpdateValue value) =>
         new(StateEpoch: -1, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
             Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
-            Ranges = value.StateBatches.ConvertAll(batch => new StateRange(
-                batch.FirstOffset,
-                batch.LastOffset,
-                (DeliveryState)batch.DeliveryState,
-                batch.DeliveryCount
-            )),
+            Ranges = value.StateBatches.ConvertAll(StateRange.From),
         };
 
     /// <summary>The keys of both types have the same fields.</summary>

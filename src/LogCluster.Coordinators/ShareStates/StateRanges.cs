@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using LogCluster.Protocol;
 
 namespace LogCluster.Coordinators.ShareStates;
 
@@ -82,6 +83,18 @@ public readonly record struct StateRange(long First, long Last, DeliveryState St
     public long Count => Last - First + 1;
 
     public bool IsDone => State is DeliveryState.Acknowledged or DeliveryState.Archived;
+
+    public static StateRange From(Shared.StateBatch batch) =>
+        new(batch.FirstOffset, batch.LastOffset, (DeliveryState)batch.DeliveryState, batch.DeliveryCount);
+
+    public Shared.StateBatch ToBatch() =>
+        new()
+        {
+            FirstOffset = First,
+            LastOffset = Last,
+            DeliveryState = (sbyte)State,
+            DeliveryCount = DeliveryCount,
+        };
 
     internal int Rank => (DeliveryCount << 8) | (byte)State;
 

@@ -49,18 +49,8 @@ public sealed class VoteHandler(RaftEndpoint quorum) : ApiHandler<VoteRequest, V
         if (await quorum.AnswerAsync<RaftVoteResponse>(quorum.Wire.FromWire(asked, request.VoterId)) is not { } answer)
             return new VoteResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (
-            context.Version >= QuorumApis.NodeEndpointsVersion
-            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
-        )
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = leader.NodeId,
-                    Host = leader.Host,
-                    Port = leader.Port,
-                }
-            );
+        if (context.Version >= QuorumApis.NodeEndpointsVersion)
+            response.NodeEndpoints = quorum.EndpointsOf(answer.Leader, context.Connection.Listener);
         return response;
     }
 }
@@ -85,18 +75,8 @@ public sealed class BeginQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<Be
         if (await quorum.AnswerAsync<BeginEpochResponse>(quorum.Wire.FromWire(announced, request.VoterId)) is not { } answer)
             return new BeginQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (
-            context.Version >= QuorumApis.NodeEndpointsVersion
-            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
-        )
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = leader.NodeId,
-                    Host = leader.Host,
-                    Port = leader.Port,
-                }
-            );
+        if (context.Version >= QuorumApis.NodeEndpointsVersion)
+            response.NodeEndpoints = quorum.EndpointsOf(answer.Leader, context.Connection.Listener);
         return response;
     }
 }
@@ -116,18 +96,8 @@ public sealed class EndQuorumEpochHandler(RaftEndpoint quorum) : ApiHandler<EndQ
         if (await quorum.AnswerAsync<EndEpochResponse>(quorum.Wire.FromWire(resigned)) is not { } answer)
             return new EndQuorumEpochResponse { ErrorCode = ErrorCode.BrokerNotAvailable };
         var response = RaftWire.ToWire(answer);
-        if (
-            context.Version >= QuorumApis.NodeEndpointsVersion
-            && quorum.LeaderEndpoint(answer.Leader, context.Connection.Listener) is { } leader
-        )
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = leader.NodeId,
-                    Host = leader.Host,
-                    Port = leader.Port,
-                }
-            );
+        if (context.Version >= QuorumApis.NodeEndpointsVersion)
+            response.NodeEndpoints = quorum.EndpointsOf(answer.Leader, context.Connection.Listener);
         return response;
     }
 }

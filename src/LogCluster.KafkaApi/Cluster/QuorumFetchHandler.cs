@@ -77,7 +77,7 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
                 },
             ],
         };
-        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(raft.Leader, context.Connection.Listener) is { } leader)
+        if (context.Version >= NodeEndpointsVersion && quorum.EndpointsOf(raft.Leader, context.Connection.Listener) is [var leader])
             response.NodeEndpoints.Add(
                 new()
                 {
@@ -143,15 +143,8 @@ public sealed class FetchSnapshotHandler(RaftEndpoint quorum) : ApiHandler<Fetch
                 UnalignedRecords = chunk.Bytes,
             }
         );
-        if (context.Version >= NodeEndpointsVersion && quorum.LeaderEndpoint(chunk.Leader, context.Connection.Listener) is { } leader)
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = leader.NodeId,
-                    Host = leader.Host,
-                    Port = leader.Port,
-                }
-            );
+        if (context.Version >= NodeEndpointsVersion)
+            response.NodeEndpoints = quorum.EndpointsOf(chunk.Leader, context.Connection.Listener);
         return new(response);
     }
 

@@ -28,11 +28,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
                 (topic, partition) =>
                     (
                         Id: new TopicIdPartition(topic.TopicId, partition.PartitionIndex),
-                        Acknowledgements: partition.AcknowledgementBatches.ConvertAll(batch => new Acknowledgement(
-                            batch.FirstOffset,
-                            batch.LastOffset,
-                            batch.AcknowledgeTypes
-                        ))
+                        Acknowledgements: partition.AcknowledgementBatches.ConvertAll(Acknowledgement.From)
                     )
             )
             .ToList();
@@ -69,16 +65,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
             response.Responses.Add(
                 new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, hints.LeaderOf(outcome)))] }
             );
-        foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = id.Value,
-                    Host = address.Host,
-                    Port = address.Port,
-                    Rack = rack,
-                }
-            );
+        response.NodeEndpoints = hints.Nodes;
         return response;
     }
 
@@ -116,11 +103,7 @@ public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtoco
             foreach (var partition in topic.Partitions)
                 round.Acknowledge(
                     new(topic.TopicId, partition.PartitionIndex),
-                    partition.AcknowledgementBatches.ConvertAll(batch => new Acknowledgement(
-                        batch.FirstOffset,
-                        batch.LastOffset,
-                        batch.AcknowledgeTypes
-                    )),
+                    partition.AcknowledgementBatches.ConvertAll(Acknowledgement.From),
                     request.IsRenewAck
                 );
         }
@@ -136,16 +119,7 @@ public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtoco
             response.Responses.Add(
                 new() { TopicId = topic.Key, Partitions = [.. topic.Select(outcome => DataOf(outcome, hints.LeaderOf(outcome)))] }
             );
-        foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = id.Value,
-                    Host = address.Host,
-                    Port = address.Port,
-                    Rack = rack,
-                }
-            );
+        response.NodeEndpoints = hints.Nodes;
         return response;
     }
 

@@ -108,16 +108,7 @@ public sealed class ReadShareGroupStateHandler(IShareStates states)
             StateEpoch = state.StateEpoch,
             StartOffset = state.StartOffset,
             Notes = VersionPrefix.Encode(state.Notes),
-            StateBatches =
-            [
-                .. state.Ranges.Select(range => new ReadShareGroupStateResponse.StateBatch
-                {
-                    FirstOffset = range.First,
-                    LastOffset = range.Last,
-                    DeliveryState = (sbyte)range.State,
-                    DeliveryCount = range.DeliveryCount,
-                }),
-            ],
+            StateBatches = [.. state.Ranges.Select(range => range.ToBatch())],
         };
     }
 }
@@ -147,12 +138,7 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
         var change = new ShareState(data.StateEpoch, data.LeaderEpoch, data.StartOffset, data.DeliveryCompleteCount)
         {
             Notes = VersionPrefix.Decode<QueueNotes>(data.Notes),
-            Ranges = data.StateBatches.ConvertAll(batch => new StateRange(
-                batch.FirstOffset,
-                batch.LastOffset,
-                (DeliveryState)batch.DeliveryState,
-                batch.DeliveryCount
-            )),
+            Ranges = data.StateBatches.ConvertAll(StateRange.From),
         };
         return new() { Partition = data.Partition, ErrorCode = await target.WriteAsync(key, change) };
     }

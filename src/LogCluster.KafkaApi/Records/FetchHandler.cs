@@ -175,17 +175,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
             }
         }
 
-        if (hints is null || context.Version < NodeEndpointsVersion)
-            return;
-        foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = id.Value,
-                    Host = address.Host,
-                    Port = address.Port,
-                    Rack = rack,
-                }
-            );
+        if (hints is not null && context.Version >= NodeEndpointsVersion)
+            response.NodeEndpoints = hints.Nodes;
     }
 }

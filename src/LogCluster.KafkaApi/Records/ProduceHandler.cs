@@ -124,17 +124,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
             }
         }
 
-        if (hints is null)
-            return;
-        foreach (var (id, address, rack) in hints.Nodes)
-            response.NodeEndpoints.Add(
-                new()
-                {
-                    NodeId = id.Value,
-                    Host = address.Host,
-                    Port = address.Port,
-                    Rack = rack,
-                }
-            );
+        if (hints is not null)
+            response.NodeEndpoints = hints.Nodes;
     }
 }

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
 
@@ -11,11 +12,10 @@ namespace LogCluster.KafkaApi.Requests;
 /// </summary>
 internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners advertised, Connection connection)
 {
-    private readonly SortedDictionary<NodeId, (PeerAddress Address, string? Rack)> _nodes = [];
+    private readonly SortedDictionary<NodeId, Shared.NodeEndpoint> _nodes = [];
 
     /// <summary>The leaders found so far that the client can reach by its listener, each once.</summary>
-    public IEnumerable<(NodeId Id, PeerAddress Address, string? Rack)> Nodes =>
-        _nodes.Select(node => (node.Key, node.Value.Address, node.Value.Rack));
+    public List<Shared.NodeEndpoint> Nodes => [.. _nodes.Values];
 
     /// <summary>The leader and its epoch; null for an unknown partition, or one without a leader that responds.</summary>
     public (NodeId Leader, LeaderEpoch Epoch)? Find(Uuid topicId, string topicName, int index)
@@ -24,7 +24,13 @@ internal sealed class LeaderHints(MetadataImage image, AdvertisedListeners adver
         if (topic is null || !topic.Partitions.TryGetValue(index, out var placed) || image.LeaderForClients(placed) == NodeId.None)
             return null;
         if (image.Brokers.TryGetValue(placed.Leader, out var leader) && advertised.AddressOf(leader, connection) is { } address)
-            _nodes[placed.Leader] = (address, leader.Rack);
+            _nodes[placed.Leader] = new()
+            {
+                NodeId = placed.Leader.Value,
+                Host = address.Host,
+                Port = address.Port,
+                Rack = leader.Rack,
+            };
         return (placed.Leader, placed.LeaderEpoch);
     }
 

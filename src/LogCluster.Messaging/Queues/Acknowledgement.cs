@@ -8,6 +8,9 @@ public sealed record Acknowledgement(long First, long Last, List<sbyte> Types)
     /// <summary>Limits the work of one request. It is far more than a member can hold.</summary>
     private const int OffsetsMax = 1 << 16;
 
+    public static Acknowledgement From(Shared.AcknowledgementBatch batch) =>
+        new(batch.FirstOffset, batch.LastOffset, batch.AcknowledgeTypes);
+
     public AcknowledgeType TypeOf(long offset) => (AcknowledgeType)Types[Types.Count == 1 ? 0 : (int)(offset - First)];
 
     /// <summary>Checks the acknowledgements of a client for one partition. The ranges must ascend without an overlap.</summary>

@@ -84,12 +84,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
                     new ShareState(result.StateEpoch, leaderEpoch, result.StartOffset, -1)
                     {
                         Notes = VersionPrefix.Decode<QueueNotes>(result.Notes),
-                        Ranges = result.StateBatches.ConvertAll(batch => new StateRange(
-                            batch.FirstOffset,
-                            batch.LastOffset,
-                            (DeliveryState)batch.DeliveryState,
-                            batch.DeliveryCount
-                        )),
+                        Ranges = result.StateBatches.ConvertAll(StateRange.From),
                     }
                 );
             },
@@ -165,15 +160,6 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
             StartOffset = change.StartOffset,
             DeliveryCompleteCount = change.DoneCount,
             Notes = VersionPrefix.Encode(change.Notes),
-            StateBatches =
-            [
-                .. change.Ranges.Select(range => new WriteShareGroupStateRequest.StateBatch
-                {
-                    FirstOffset = range.First,
-                    LastOffset = range.Last,
-                    DeliveryState = (sbyte)range.State,
-                    DeliveryCount = range.DeliveryCount,
-                }),
-            ],
+            StateBatches = [.. change.Ranges.Select(range => range.ToBatch())],
         };
 }

@@ -76,25 +76,8 @@ internal sealed class BrokerRegistrar(ControllerState state)
             BrokerId = request.BrokerId,
             BrokerEpoch = epoch,
             IncarnationId = request.IncarnationId,
-            EndPoints =
-            [
-                .. request.Listeners.Select(listener => new RegisterBrokerRecord.BrokerEndpoint
-                {
-                    Name = listener.Name,
-                    Host = listener.Host,
-                    Port = listener.Port,
-                    SecurityProtocol = listener.SecurityProtocol,
-                }),
-            ],
-            Features =
-            [
-                .. request.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
-                {
-                    Name = feature.Name,
-                    MinSupportedVersion = feature.MinSupportedVersion,
-                    MaxSupportedVersion = feature.MaxSupportedVersion,
-                }),
-            ],
+            EndPoints = request.Listeners.ConvertAll(BrokerChanges.Copy),
+            Features = request.Features.ConvertAll(BrokerChanges.Copy),
             Rack = request.Rack,
             Fenced = amended?.IsFenced ?? true,
             InControlledShutdown = amended?.IsInControlledShutdown ?? false,

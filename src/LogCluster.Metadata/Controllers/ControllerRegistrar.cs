@@ -28,25 +28,8 @@ internal static class ControllerRegistrar
         {
             ControllerId = request.ControllerId,
             IncarnationId = request.IncarnationId,
-            EndPoints =
-            [
-                .. request.Listeners.Select(listener => new RegisterControllerRecord.ControllerEndpoint
-                {
-                    Name = listener.Name,
-                    Host = listener.Host,
-                    Port = listener.Port,
-                    SecurityProtocol = listener.SecurityProtocol,
-                }),
-            ],
-            Features =
-            [
-                .. request.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
-                {
-                    Name = feature.Name,
-                    MinSupportedVersion = feature.MinSupportedVersion,
-                    MaxSupportedVersion = feature.MaxSupportedVersion,
-                }),
-            ],
+            EndPoints = request.Listeners.ConvertAll(BrokerChanges.Copy),
+            Features = request.Features.ConvertAll(BrokerChanges.Copy),
         };
         var isKnown =
             image.Controllers.TryGetValue(new NodeId(request.ControllerId), out var known) && IsSame(known, BrokerChanges.Create(record));

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
@@ -42,7 +43,20 @@ public sealed record ControllerImage(
 );
 
 /// <summary>The address of a broker for its clients. An empty host stands for the address that the client has already used.</summary>
-public sealed record BrokerEndpoint(string Listener, string Host, int Port, short SecurityProtocol);
+public sealed record BrokerEndpoint(string Listener, string Host, int Port, short SecurityProtocol)
+{
+    public static BrokerEndpoint From(Shared.Listener listener) =>
+        new(listener.Name, listener.Host, listener.Port, listener.SecurityProtocol);
+
+    public Shared.Listener ToWire() =>
+        new()
+        {
+            Name = Listener,
+            Host = Host,
+            Port = (ushort)Port,
+            SecurityProtocol = SecurityProtocol,
+        };
+}
 
 /// <summary>The versions of a feature that a node supports, both ends included (KIP-584).</summary>
 public readonly record struct FeatureRange(short Min, short Max)
@@ -51,6 +65,14 @@ public readonly record struct FeatureRange(short Min, short Max)
         ImmutableSortedDictionary.Create<string, FeatureRange>(StringComparer.Ordinal);
 
     public bool Contains(short version) => version >= Min && version <= Max;
+
+    public Shared.Feature ToWire(string name) =>
+        new()
+        {
+            Name = name,
+            MinSupportedVersion = Min,
+            MaxSupportedVersion = Max,
+        };
 }
 
 /// <summary>Applies registration records to the sets of brokers and controllers.</summary>
@@ -70,19 +92,18 @@ internal static class BrokerChanges
             _ => brokers,
         };
 
+    /// <summary>Copies a listener of a request without its unknown tags, which must not get into the metadata log.</summary>
+    public static Shared.Listener Copy(Shared.Listener listener) => BrokerEndpoint.From(listener).ToWire();
+
+    public static Shared.Feature Copy(Shared.Feature feature) =>
+        new FeatureRange(feature.MinSupportedVersion, feature.MaxSupportedVersion).ToWire(feature.Name);
+
     public static ControllerImage Create(RegisterControllerRecord record) =>
         new(
             new NodeId(record.ControllerId),
             record.IncarnationId,
-            [
-                .. record.EndPoints.Select(endpoint => new BrokerEndpoint(
-                    endpoint.Name,
-                    endpoint.Host,
-                    endpoint.Port,
-                    endpoint.SecurityProtocol
-                )),
-            ],
-            Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion)))
+            [.. record.EndPoints.Select(BrokerEndpoint.From)],
+            Ranges(record.Features)
         );
 
     private static BrokerImage Create(RegisterBrokerRecord record) =>
@@ -90,21 +111,14 @@ internal static class BrokerChanges
             new NodeId(record.BrokerId),
             record.BrokerEpoch,
             record.IncarnationId,
-            [
-                .. record.EndPoints.Select(endpoint => new BrokerEndpoint(
-                    endpoint.Name,
-                    endpoint.Host,
-                    endpoint.Port,
-                    endpoint.SecurityProtocol
-                )),
-            ],
+            [.. record.EndPoints.Select(BrokerEndpoint.From)],
             record.Rack,
             record.Fenced,
             [.. record.LogDirs]
         )
         {
             IsInControlledShutdown = record.InControlledShutdown,
-            Features = Ranges(record.Features.Select(feature => (feature.Name, feature.MinSupportedVersion, feature.MaxSupportedVersion))),
+            Features = Ranges(record.Features),
             CordonedLogDirectories = [.. record.CordonedLogDirs ?? []],
         };
 
@@ -124,11 +138,11 @@ internal static class BrokerChanges
         Func<BrokerImage, BrokerImage> change
     ) => brokers.TryGetValue(new NodeId(id), out var broker) ? brokers.SetItem(broker.Id, change(broker)) : brokers;
 
-    private static ImmutableSortedDictionary<string, FeatureRange> Ranges(IEnumerable<(string Name, short Min, short Max)> features)
+    private static ImmutableSortedDictionary<string, FeatureRange> Ranges(List<Shared.Feature> features)
     {
         var ranges = FeatureRange.None.ToBuilder();
-        foreach (var (name, min, max) in features)
-            ranges[name] = new FeatureRange(min, max);
+        foreach (var feature in features)
+            ranges[feature.Name] = new FeatureRange(feature.MinSupportedVersion, feature.MaxSupportedVersion);
         return ranges.ToImmutable();
     }
 }

@@ -100,16 +100,8 @@ public static class MetadataImageRecords
             BrokerId = broker.Id.Value,
             IncarnationId = broker.IncarnationId,
             BrokerEpoch = broker.Epoch,
-            EndPoints = [.. broker.Endpoints.Select(Endpoint)],
-            Features =
-            [
-                .. broker.Features.Select(feature => new RegisterBrokerRecord.BrokerFeature
-                {
-                    Name = feature.Key,
-                    MinSupportedVersion = feature.Value.Min,
-                    MaxSupportedVersion = feature.Value.Max,
-                }),
-            ],
+            EndPoints = [.. broker.Endpoints.Select(endpoint => endpoint.ToWire())],
+            Features = [.. broker.Features.Select(feature => feature.Value.ToWire(feature.Key))],
             Rack = broker.Rack,
             Fenced = broker.IsFenced,
             InControlledShutdown = broker.IsInControlledShutdown,
@@ -123,34 +115,8 @@ public static class MetadataImageRecords
         {
             ControllerId = controller.Id.Value,
             IncarnationId = controller.IncarnationId,
-            EndPoints =
-            [
-                .. controller.Endpoints.Select(endpoint => new RegisterControllerRecord.ControllerEndpoint
-                {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = (ushort)endpoint.Port,
-                    SecurityProtocol = endpoint.SecurityProtocol,
-                }),
-            ],
-            Features =
-            [
-                .. controller.Features.Select(feature => new RegisterControllerRecord.ControllerFeature
-                {
-                    Name = feature.Key,
-                    MinSupportedVersion = feature.Value.Min,
-                    MaxSupportedVersion = feature.Value.Max,
-                }),
-            ],
-        };
-
-    private static RegisterBrokerRecord.BrokerEndpoint Endpoint(BrokerEndpoint endpoint) =>
-        new()
-        {
-            Name = endpoint.Listener,
-            Host = endpoint.Host,
-            Port = (ushort)endpoint.Port,
-            SecurityProtocol = endpoint.SecurityProtocol,
+            EndPoints = [.. controller.Endpoints.Select(endpoint => endpoint.ToWire())],
+            Features = [.. controller.Features.Select(feature => feature.Value.ToWire(feature.Key))],
         };
 
     private static PartitionRecord Partition(Uuid topicId, int index, PartitionImage partition) =>

@@ -310,25 +310,8 @@ public sealed record BrokerIdentity(
             BrokerId = Self.Value,
             ClusterId = ClusterId,
             IncarnationId = IncarnationId,
-            Listeners =
-            [
-                .. Endpoints.Select(endpoint => new BrokerRegistrationRequest.Listener
-                {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = (ushort)endpoint.Port,
-                    SecurityProtocol = endpoint.SecurityProtocol,
-                }),
-            ],
-            Features =
-            [
-                .. SupportedFeatures.All.Select(feature => new BrokerRegistrationRequest.Feature
-                {
-                    Name = feature.Name,
-                    MinSupportedVersion = feature.Min,
-                    MaxSupportedVersion = feature.Max,
-                }),
-            ],
+            Listeners = [.. Endpoints.Select(endpoint => endpoint.ToWire())],
+            Features = [.. SupportedFeatures.All.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name))],
             Rack = Rack,
             LogDirs = [.. directories],
             PreviousBrokerEpoch = PreviousEpoch,

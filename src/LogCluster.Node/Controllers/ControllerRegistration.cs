@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
+using LogCluster.Replication.Voters;
 using LogCluster.Rules;
 using LogCluster.StateMachines;
 
@@ -50,6 +51,9 @@ internal sealed class ControllerRegistration(
         }
     }
 
+    private Shared.Listener ListenerOf(VoterEndpoint endpoint) =>
+        new BrokerEndpoint(endpoint.Listener, endpoint.Host, endpoint.Port, settings.ProtocolOf(endpoint.Listener).Code).ToWire();
+
     private async Task RegisterAsync()
     {
         try
@@ -59,24 +63,10 @@ internal sealed class ControllerRegistration(
                 {
                     ControllerId = raft.Self.Id.Value,
                     IncarnationId = incarnation,
-                    Listeners =
-                    [
-                        .. settings.ControllerEndpoints.Select(endpoint => new ControllerRegistrationRequest.Listener
-                        {
-                            Name = endpoint.Listener,
-                            Host = endpoint.Host,
-                            Port = endpoint.Port,
-                            SecurityProtocol = settings.ProtocolOf(endpoint.Listener).Code,
-                        }),
-                    ],
+                    Listeners = [.. settings.ControllerEndpoints.Select(ListenerOf)],
                     Features =
                     [
-                        .. SupportedFeatures.All.Select(feature => new ControllerRegistrationRequest.Feature
-                        {
-                            Name = feature.Name,
-                            MinSupportedVersion = feature.Min,
-                            MaxSupportedVersion = feature.Max,
-                        }),
+                        .. SupportedFeatures.All.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name)),
                     ],
                 }
             );

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Quorum;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
@@ -103,15 +104,7 @@ internal sealed class VoterMembership(
                     TimeoutMs = Timers.RequestTimeoutMs,
                     VoterId = self.Key.Id.Value,
                     VoterDirectoryId = self.Key.DirectoryId,
-                    Listeners =
-                    [
-                        .. self.Endpoints.Select(endpoint => new AddRaftVoterRequest.Listener
-                        {
-                            Name = endpoint.Listener,
-                            Host = endpoint.Host,
-                            Port = endpoint.Port,
-                        }),
-                    ],
+                    Listeners = [.. self.Endpoints.Select(RaftWire.ToWire)],
                     // The commit may need this node, which does not fetch while it waits.
                     AckWhenCommitted = false,
                 }
@@ -149,15 +142,7 @@ internal sealed class VoterMembership(
                 CurrentLeaderEpoch = raft.LeaderEpoch.Value,
                 VoterId = self.Key.Id.Value,
                 VoterDirectoryId = self.Key.DirectoryId,
-                Listeners =
-                [
-                    .. self.Endpoints.Select(endpoint => new UpdateRaftVoterRequest.Listener
-                    {
-                        Name = endpoint.Listener,
-                        Host = endpoint.Host,
-                        Port = endpoint.Port,
-                    }),
-                ],
+                Listeners = [.. self.Endpoints.Select(RaftWire.ToWire)],
                 KRaftVersionFeature = new() { MinSupportedVersion = self.KRaftVersionMin, MaxSupportedVersion = self.KRaftVersionMax },
             }
         );

@@ -28,17 +28,14 @@ public sealed class QuorumDescription(RaftDriver raft, IReadOnlyList<VoterEndpoi
                 new()
                 {
                     TopicName = topic.TopicName,
-                    Partitions =
-                    [
-                        .. topic.Partitions.Select(partition =>
-                            isUnknown ? Reject(partition.PartitionIndex, Fault.UnknownTopic)
-                            : isLeader ? Leader(view, new NodeId(partition.StoppingNode))
-                            : Reject(
-                                partition.PartitionIndex,
-                                new Fault(ErrorCode.NotLeaderOrFollower, "This node does not lead the metadata quorum.")
-                            )
-                        ),
-                    ],
+                    Partitions = topic.Partitions.ConvertAll(partition =>
+                        isUnknown ? Reject(partition.PartitionIndex, Fault.UnknownTopic)
+                        : isLeader ? Leader(view, new NodeId(partition.StoppingNode))
+                        : Reject(
+                            partition.PartitionIndex,
+                            new Fault(ErrorCode.NotLeaderOrFollower, "This node does not lead the metadata quorum.")
+                        )
+                    ),
                 }
             );
         }
@@ -96,14 +93,6 @@ public sealed class QuorumDescription(RaftDriver raft, IReadOnlyList<VoterEndpoi
     private DescribeQuorumResponse.Node Node(Voter voter)
     {
         var endpoints = voter.Key.Id == raft.Self.Id && voter.Endpoints.IsEmpty ? ownListeners : [.. voter.Endpoints];
-        return new() { NodeId = voter.Key.Id.Value, Listeners = [.. endpoints.Select(Describe)] };
+        return new() { NodeId = voter.Key.Id.Value, Listeners = [.. endpoints.Select(RaftWire.ToWire)] };
     }
-
-    private static DescribeQuorumResponse.Listener Describe(VoterEndpoint endpoint) =>
-        new()
-        {
-            Name = endpoint.Listener,
-            Host = endpoint.Host,
-            Port = endpoint.Port,
-        };
 }

@@ -45,15 +45,7 @@ public sealed class QuorumRecords : IQuorumRecordFormat
         {
             VoterId = voter.Key.Id.Value,
             VoterDirectoryId = voter.Key.DirectoryId,
-            Endpoints =
-            [
-                .. voter.Endpoints.Select(endpoint => new VotersRecord.Endpoint
-                {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = endpoint.Port,
-                }),
-            ],
+            Endpoints = [.. voter.Endpoints.Select(RaftWire.ToWire)],
             KRaftVersionFeature = new() { MinSupportedVersion = voter.KRaftVersionMin, MaxSupportedVersion = voter.KRaftVersionMax },
         };
 

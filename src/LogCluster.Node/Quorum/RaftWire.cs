@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Snapshots;
@@ -26,6 +27,14 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
 
     /// <summary>A client that does not know the cluster id sends none.</summary>
     public bool IsOurs(string? cluster) => cluster is null || cluster == clusterId;
+
+    public static Shared.VoterListener ToWire(VoterEndpoint endpoint) =>
+        new()
+        {
+            Name = endpoint.Listener,
+            Host = endpoint.Host,
+            Port = endpoint.Port,
+        };
 
     public VoteRequest ToWire(RaftVoteRequest request) =>
         new()
@@ -122,15 +131,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
                     ],
                 },
             ],
-            LeaderEndpoints =
-            [
-                .. listeners.Select(endpoint => new BeginQuorumEpochRequest.LeaderEndpoint
-                {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = endpoint.Port,
-                }),
-            ],
+            LeaderEndpoints = [.. listeners.Select(ToWire)],
         };
 
     public BeginEpochRequest FromWire(BeginQuorumEpochRequest.PartitionData request, int voterId) =>
@@ -202,15 +203,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
                     ],
                 },
             ],
-            LeaderEndpoints =
-            [
-                .. listeners.Select(endpoint => new EndQuorumEpochRequest.LeaderEndpoint
-                {
-                    Name = endpoint.Listener,
-                    Host = endpoint.Host,
-                    Port = endpoint.Port,
-                }),
-            ],
+            LeaderEndpoints = [.. listeners.Select(ToWire)],
         };
 
     public EndEpochRequest FromWire(EndQuorumEpochRequest.PartitionData request) =>
@@ -406,13 +399,25 @@ public sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers Pe
     public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
         where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
 
-    /// <summary>The address of a leader on a listener; null if there is no leader, or its address is unknown.</summary>
-    public (int NodeId, string Host, ushort Port)? LeaderEndpoint(NodeId leader, string listener)
+    /// <summary>The address of a leader on a listener, as a response lists it; empty if there is no leader, or its address is unknown.</summary>
+    public List<Shared.QuorumEndpoint> EndpointsOf(NodeId leader, string listener)
     {
         if (leader == NodeId.None)
-            return null;
-        if (leader == Raft.Self.Id && Wire.Listeners.Where(one => one.Listener == listener).ToList() is [var own])
-            return (leader.Value, own.Host, own.Port);
-        return Peers.AddressOf(leader, listener) is { } address ? (leader.Value, address.Host, (ushort)address.Port) : null;
+            return [];
+        var address =
+            leader == Raft.Self.Id && Wire.Listeners.Where(one => one.Listener == listener).ToList() is [var own]
+                ? new PeerAddress(own.Host, own.Port)
+                : Peers.AddressOf(leader, listener);
+        return address is { } known
+            ?
+            [
+                new()
+                {
+                    NodeId = leader.Value,
+                    Host = known.Host,
+                    Port = (ushort)known.Port,
+                },
+            ]
+            : [];
     }
 }

@@ -66,7 +66,7 @@ internal static class CSharpType
             WireType.String => "string",
             WireType.Bytes => "ReadOnlyMemory<byte>",
             WireType.Records => "RecordData",
-            _ => $"{message.Name}.{field.Type.StructName}",
+            _ => $"{(field.Type.IsShared ? "LogCluster.Protocol" : message.Name)}.{field.Type.StructName}",
         };
 
     /// <summary>The suffix of the methods of reader and writer: ReadInt32, WriteInt32.</summary>

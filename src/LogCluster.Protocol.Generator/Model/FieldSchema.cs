@@ -36,6 +36,8 @@ internal sealed record FieldType(WireType Element, bool IsArray, string? StructN
 {
     public bool IsStruct => Element == WireType.Struct && !IsArray;
 
+    public bool IsShared => StructName?.StartsWith("Shared.", StringComparison.Ordinal) == true;
+
     /// <summary>Whether the encoding can express null.</summary>
     public bool MayBeNull => IsArray || Element is WireType.String or WireType.Bytes or WireType.Records or WireType.Struct;
 }

@@ -26,6 +26,9 @@ internal sealed record MessageSchema
     /// <summary>All types that the message declares, in order.</summary>
     public required EquatableArray<StructSchema> Structs { get; init; }
 
+    /// <summary>The types of <c>Shared.kmsg</c>, under the names by which fields refer to them: <c>Shared.Listener</c>.</summary>
+    public required EquatableArray<StructSchema> SharedStructs { get; init; }
+
     public VersionRange FlexibleVersions => Flexible.Intersect(Versions);
 
     public string Namespace =>
@@ -37,7 +40,7 @@ internal sealed record MessageSchema
             _ => "LogCluster.Protocol",
         };
 
-    public StructSchema FindStruct(string name) => Structs.First(candidate => candidate.Name == name);
+    public StructSchema FindStruct(string name) => Structs.Concat(SharedStructs).First(candidate => candidate.Name == name);
 }
 
 internal enum MessageKind

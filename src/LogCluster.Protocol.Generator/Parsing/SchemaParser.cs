@@ -11,13 +11,20 @@ internal sealed class SchemaParser
     private readonly StatementReader _reader;
     private readonly List<MessageSchema> _messages = [];
     private readonly List<SchemaError> _errors = [];
+    private readonly EquatableArray<StructSchema> _shared;
     private ApiSchema? _api;
 
-    private SchemaParser(string text) => _reader = new StatementReader(text);
-
-    public static SchemaFile Parse(string path, string text)
+    private SchemaParser(string text, string sharedText)
     {
-        var parser = new SchemaParser(text);
+        _reader = new StatementReader(text);
+        var shared = sharedText.Length == 0 ? [] : Parse("", sharedText).Messages.SelectMany(message => message.Structs);
+        _shared = new(shared.Select(type => type with { Name = $"Shared.{type.Name}" }));
+    }
+
+    /// <param name="sharedText">The content of <c>Shared.kmsg</c>, whose types every schema may use.</param>
+    public static SchemaFile Parse(string path, string text, string sharedText = "")
+    {
+        var parser = new SchemaParser(text, sharedText);
         try
         {
             while (parser._reader.NextStatement())
@@ -147,6 +154,7 @@ internal sealed class SchemaParser
             Comment = comment,
             Body = new StructSchema(name, new(fields), position),
             Structs = new(structs),
+            SharedStructs = _shared,
         };
     }
 
@@ -246,7 +254,7 @@ internal sealed class SchemaParser
         };
         if (primitive is { } type)
             return new FieldType(type, isArray, null);
-        return StatementReader.IsName(name)
+        return name.Split('.').All(StatementReader.IsName)
             ? new FieldType(WireType.Struct, isArray, name)
             : throw new SchemaSyntaxException($"'{token.Text}' is no type", token.Position);
     }

@@ -37,7 +37,7 @@ internal static class SchemaValidator
                 Add(errors, field.Position, $"the name {field.Name} is taken");
             if (field.Versions.Intersect(message.Versions).IsEmpty)
                 Add(errors, field.Position, $"{field.Name} is in no version of the message");
-            if (field.Type.StructName is { } name && message.Structs.All(candidate => candidate.Name != name))
+            if (field.Type.StructName is { } name && message.Structs.Concat(message.SharedStructs).All(candidate => candidate.Name != name))
                 Add(errors, field.Position, $"type {name} is not declared");
             if (!field.Nullable.IsEmpty && !field.Type.MayBeNull)
                 Add(errors, field.Position, $"{field.Name} cannot be null by its type");
@@ -47,6 +47,8 @@ internal static class SchemaValidator
                 Add(errors, field.Position, $"{field.Default} is no default for {field.Name}");
             if (field.Tag is { } tag && !tags.Add(tag))
                 Add(errors, field.Position, $"tag {tag} is taken");
+            if (field.Type.IsShared && !message.FlexibleVersions.Covers(field.Versions.Intersect(message.Versions)))
+                Add(errors, field.Position, $"{field.Name} has a shared type in versions that are not flexible");
             if (field.Tag is not null && !message.FlexibleVersions.Covers(field.Versions.Intersect(message.Versions)))
                 Add(errors, field.Position, $"{field.Name} is tagged in versions that are not flexible");
         }

@@ -65,7 +65,7 @@ internal sealed class Worker
 
     public ErrorCode Try(AcknowledgeType type, long first, long? last = null)
     {
-        var batch = new ShareAcknowledgeRequest.AcknowledgementBatch
+        var batch = new Shared.AcknowledgementBatch
         {
             FirstOffset = first,
             LastOffset = last ?? first,

@@ -169,7 +169,7 @@ internal sealed class ShareGroupCalls(CallList calls)
     private void Acknowledge(string name, long first, long last, params List<sbyte> types)
     {
         var epoch = _sessionEpoch++;
-        var batch = new ShareAcknowledgeRequest.AcknowledgementBatch
+        var batch = new Shared.AcknowledgementBatch
         {
             FirstOffset = first,
             LastOffset = last,

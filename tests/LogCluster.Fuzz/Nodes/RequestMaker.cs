@@ -22,9 +22,13 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     /// <summary>Most requests stay short, so that there are many. Some are as large as possible.</summary>
     private const int LettersMax = 100_000;
 
+    private static readonly string SharedText = File.ReadAllText(
+        Path.Combine(GoldenFiles.RepositoryRoot(), "src/LogCluster.Protocol/Schemas/Shared.kmsg")
+    );
+
     private static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
         .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "LogCluster.Protocol", "Schemas"), "*.kmsg")
-        .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file)).Messages)
+        .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages)
         .ToDictionary(message => message.Name, StringComparer.Ordinal);
 
     private readonly SensibleValues _sensible = new(random, vocabulary);

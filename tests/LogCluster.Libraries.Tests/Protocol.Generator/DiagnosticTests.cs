@@ -9,6 +9,7 @@ public sealed class DiagnosticTests
     [InlineData("data A 0 {\n  name: int32\n}", 1, 2, "begins with its name")]
     [InlineData("data A 0 {\n  Name: int33\n}", 1, 8, "'int33' is no type")]
     [InlineData("data A 0 {\n  Name: Part\n}", 1, 2, "type Part is not declared")]
+    [InlineData("data A 0 flexible 0+ {\n  Name: Shared.Part\n}", 1, 2, "type Shared.Part is not declared")]
     [InlineData("data A 0 {\n  Name: int32 nullable\n}", 1, 2, "cannot be null")]
     [InlineData("data A 0 {\n  Name: int32 3-1\n}", 1, 14, "'3-1' is no modifier")]
     [InlineData("data A 0 {\n  Name: int32 1+\n}", 1, 2, "is in no version")]

@@ -38,6 +38,7 @@ public sealed class GoldenTests
             typeof(TrafficReport),
             typeof(OffsetChangeKey),
             typeof(OffsetChangeValue),
+            typeof(Shared),
         ];
         foreach (var type in MessageType.All.ExceptBy(own, type => type.Class))
         {

@@ -8,6 +8,10 @@ namespace LogCluster.Protocol.Tests;
 /// <summary>The parsed schemas, to create values for each version.</summary>
 internal static class SchemaFiles
 {
+    private static readonly string SharedText = File.ReadAllText(
+        Path.Combine(GoldenFiles.RepositoryRoot(), "src/LogCluster.Protocol/Schemas/Shared.kmsg")
+    );
+
     public static IReadOnlyDictionary<string, MessageSchema> Messages { get; } =
         Read("src/LogCluster.Protocol/Schemas")
             .Concat(Read("tests/LogCluster.Libraries.Tests/Protocol/Schemas"))
@@ -21,5 +25,5 @@ internal static class SchemaFiles
     private static IEnumerable<MessageSchema> Read(string folder) =>
         Directory
             .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), folder), "*.kmsg", SearchOption.AllDirectories)
-            .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file)).Messages);
+            .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages);
 }

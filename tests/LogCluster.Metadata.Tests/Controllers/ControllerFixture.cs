@@ -108,7 +108,7 @@ internal sealed class ControllerFixture
             ],
             Features =
             [
-                .. SupportedFeatures.All.Select(feature => new BrokerRegistrationRequest.Feature
+                .. SupportedFeatures.All.Select(feature => new Shared.Feature
                 {
                     Name = feature.Name,
                     MinSupportedVersion = feature.Min,

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Tests.Images;
@@ -265,7 +266,7 @@ public sealed class MetadataImageRecordsTests
                 Features =
                 [
                     .. Nodes(2)
-                        .Select(id => new RegisterBrokerRecord.BrokerFeature
+                        .Select(id => new Shared.Feature
                         {
                             Name = $"feature-{id}",
                             MinSupportedVersion = 1,

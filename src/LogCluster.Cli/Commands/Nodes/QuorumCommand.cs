@@ -145,7 +145,7 @@ internal static class QuorumAddCommand
         });
     }
 
-    private static AddRaftVoterRequest.Listener ParseListener(string text)
+    private static Shared.VoterListener ParseListener(string text)
     {
         var afterName = text.IndexOf("://", StringComparison.Ordinal);
         var beforePort = text.LastIndexOf(':');
