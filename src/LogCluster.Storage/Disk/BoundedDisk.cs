@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Disk;
 /// <para>When the process has no file descriptor left, a call closes idle files, waits and tries again. So a short lack fails
 /// nothing.</para>
 /// </summary>
-public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
+public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(disk)
 {
     /// <summary>
     /// How often a call waits for a descriptor, which takes about a minute. After that, calls fail at once until one succeeds: the caller
@@ -35,9 +35,9 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
     /// <summary>The number of open handles.</summary>
     public int OpenCount => Volatile.Read(ref _openCount);
 
-    public IDiskFile Open(string path, DiskOpen mode)
+    public override IDiskFile Open(string path, DiskOpen mode)
     {
-        var file = WithHandle(() => new BoundedFile(this, disk, path, mode));
+        var file = WithHandle(() => new BoundedFile(this, Inner, path, mode));
         lock (_sync)
         {
             foreach (var key in (ReadOnlySpan<string>)[path, Path.GetDirectoryName(path)!])
@@ -94,7 +94,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
             lock (_sync)
                 CloseIdleDownTo(_openCount - ClosedPerAttempt);
             if (attempt > 1)
-                disk.WaitForHandles(TimeSpan.FromMilliseconds(pauseMs));
+                Inner.WaitForHandles(TimeSpan.FromMilliseconds(pauseMs));
         }
     }
 
@@ -143,46 +143,32 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : IDisk
             WithHandle(file.Pin);
     }
 
-    public void Rename(string from, string to)
+    public override void Rename(string from, string to)
     {
         Pin(from);
         Pin(to);
-        disk.Rename(from, to);
+        Inner.Rename(from, to);
     }
 
-    public void DeleteFile(string path)
+    public override void DeleteFile(string path)
     {
         Pin(path);
-        disk.DeleteFile(path);
+        Inner.DeleteFile(path);
     }
 
-    public void DeleteDirectory(string path)
+    public override void DeleteDirectory(string path)
     {
         Pin(path);
-        WithHandle(() => disk.DeleteDirectory(path));
+        WithHandle(() => Inner.DeleteDirectory(path));
     }
 
-    public bool DirectoryExists(string path) => disk.DirectoryExists(path);
+    public override IReadOnlyList<string> ListFiles(string directory) => WithHandle(() => Inner.ListFiles(directory));
 
-    public void CreateDirectory(string path) => disk.CreateDirectory(path);
+    public override IReadOnlyList<string> ListDirectories(string directory) => WithHandle(() => Inner.ListDirectories(directory));
 
-    public IReadOnlyList<string> ListFiles(string directory) => WithHandle(() => disk.ListFiles(directory));
+    public override void FlushDirectory(string path) => WithHandle(() => Inner.FlushDirectory(path));
 
-    public IReadOnlyList<string> ListDirectories(string directory) => WithHandle(() => disk.ListDirectories(directory));
+    public override bool TryFlushAll(string directory) => WithHandle(() => Inner.TryFlushAll(directory));
 
-    public bool FileExists(string path) => disk.FileExists(path);
-
-    public DiskFileInfo Stat(string path) => disk.Stat(path);
-
-    public void FlushDirectory(string path) => WithHandle(() => disk.FlushDirectory(path));
-
-    public bool TryFlushAll(string directory) => WithHandle(() => disk.TryFlushAll(directory));
-
-    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
-
-    public IDisposable? TryLock(string path) => WithHandle(() => disk.TryLock(path));
-
-    public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);
-
-    public long GetTotalBytes(string directory) => disk.GetTotalBytes(directory);
+    public override IDisposable? TryLock(string path) => WithHandle(() => Inner.TryLock(path));
 }

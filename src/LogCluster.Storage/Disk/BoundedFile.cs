@@ -39,54 +39,44 @@ internal sealed class BoundedFile : IDiskFile
         }
     }
 
-    public long Length => Use(file => file.Length);
+    public long Length
+    {
+        get
+        {
+            using var lease = new Lease(this);
+            return lease.File.Length;
+        }
+    }
 
     public int Read(long offset, Span<byte> destination)
     {
-        var file = Acquire();
-        try
-        {
-            return file.Read(offset, destination);
-        }
-        finally
-        {
-            Release();
-        }
+        using var lease = new Lease(this);
+        return lease.File.Read(offset, destination);
     }
 
-    public void Advise(DiskAdvice advice, long offset, int lengthBytes) =>
-        Use(file =>
-        {
-            file.Advise(advice, offset, lengthBytes);
-            return 0;
-        });
+    public void Advise(DiskAdvice advice, long offset, int lengthBytes)
+    {
+        using var lease = new Lease(this);
+        lease.File.Advise(advice, offset, lengthBytes);
+    }
 
     public void Write(long offset, ReadOnlySpan<byte> source)
     {
-        var file = Acquire();
-        try
-        {
-            file.Write(offset, source);
-        }
-        finally
-        {
-            Release();
-        }
+        using var lease = new Lease(this);
+        lease.File.Write(offset, source);
     }
 
-    public void SetLength(long length) =>
-        Use(file =>
-        {
-            file.SetLength(length);
-            return 0;
-        });
+    public void SetLength(long length)
+    {
+        using var lease = new Lease(this);
+        lease.File.SetLength(length);
+    }
 
-    public void Flush() =>
-        Use(file =>
-        {
-            file.Flush();
-            return 0;
-        });
+    public void Flush()
+    {
+        using var lease = new Lease(this);
+        lease.File.Flush();
+    }
 
     /// <summary>The handle counts as in use, and so stays open, until it is returned.</summary>
     public SafeFileHandle? LendHandle()
@@ -98,19 +88,6 @@ internal sealed class BoundedFile : IDiskFile
     }
 
     public void ReturnHandle() => Release();
-
-    private TResult Use<TResult>(Func<IDiskFile, TResult> action)
-    {
-        var file = Acquire();
-        try
-        {
-            return action(file);
-        }
-        finally
-        {
-            Release();
-        }
-    }
 
     private IDiskFile Acquire()
     {
@@ -211,5 +188,13 @@ internal sealed class BoundedFile : IDiskFile
         }
 
         _owner.OnDisposed(this, Path);
+    }
+
+    /// <summary>Keeps the handle open for one call.</summary>
+    private readonly ref struct Lease(BoundedFile owner)
+    {
+        public IDiskFile File { get; } = owner.Acquire();
+
+        public void Dispose() => owner.Release();
     }
 }

@@ -1,5 +1,3 @@
-using Microsoft.Win32.SafeHandles;
-
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
@@ -9,7 +7,8 @@ namespace LogCluster.Storage.Disk;
 /// <param name="onFault">Called on the thread that met the fault, within its locks: it may only take a note.</param>
 /// <param name="onFull">Called in the same way for each change that fails because the disk is full.</param>
 /// <param name="beforeChange">Called with the path before each change. The change fails if this throws.</param>
-public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action? onFull = null, Action<string>? beforeChange = null) : IDisk
+public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action? onFull = null, Action<string>? beforeChange = null)
+    : ForwardingDisk(disk)
 {
     private const string ProbeFile = ".probe";
 
@@ -37,49 +36,31 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     /// <summary>The first fault of the device; null if there was none.</summary>
     public IOException? Fault => Volatile.Read(ref _fault);
 
-    public bool DirectoryExists(string path) => disk.DirectoryExists(path);
+    public override void CreateDirectory(string path) => Change(path, () => Inner.CreateDirectory(path));
 
-    public void CreateDirectory(string path) => Change(path, () => disk.CreateDirectory(path));
-
-    public IReadOnlyList<string> ListFiles(string directory) => disk.ListFiles(directory);
-
-    public IReadOnlyList<string> ListDirectories(string directory) => disk.ListDirectories(directory);
-
-    public bool FileExists(string path) => disk.FileExists(path);
-
-    public DiskFileInfo Stat(string path) => disk.Stat(path);
-
-    public IDiskFile Open(string path, DiskOpen mode)
+    public override IDiskFile Open(string path, DiskOpen mode)
     {
         if (mode == DiskOpen.ReadOnly)
-            return disk.Open(path, mode);
+            return Inner.Open(path, mode);
         IDiskFile? file = null;
-        Change(path, () => file = disk.Open(path, mode), keepsContent: mode == DiskOpen.Existing);
+        Change(path, () => file = Inner.Open(path, mode), keepsContent: mode == DiskOpen.Existing);
         return new WatchedFile(this, path, file!);
     }
 
-    public void Rename(string from, string to) => Change(from, () => disk.Rename(from, to));
+    public override void Rename(string from, string to) => Change(from, () => Inner.Rename(from, to));
 
-    public void DeleteFile(string path) => Change(path, () => disk.DeleteFile(path));
+    public override void DeleteFile(string path) => Change(path, () => Inner.DeleteFile(path));
 
-    public void DeleteDirectory(string path) => Change(path, () => disk.DeleteDirectory(path));
+    public override void DeleteDirectory(string path) => Change(path, () => Inner.DeleteDirectory(path));
 
-    public void FlushDirectory(string path) => Change(path, () => disk.FlushDirectory(path), keepsContent: true, _flushes);
+    public override void FlushDirectory(string path) => Change(path, () => Inner.FlushDirectory(path), keepsContent: true, _flushes);
 
-    public bool TryFlushAll(string directory)
+    public override bool TryFlushAll(string directory)
     {
         var isDone = false;
-        Change(directory, () => isDone = disk.TryFlushAll(directory), keepsContent: true, _wholeFlushes);
+        Change(directory, () => isDone = Inner.TryFlushAll(directory), keepsContent: true, _wholeFlushes);
         return isDone;
     }
-
-    public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax) => disk.RunInParallel(jobs, threadsMax);
-
-    public IDisposable? TryLock(string path) => disk.TryLock(path);
-
-    public long GetFreeBytes(string directory) => disk.GetFreeBytes(directory);
-
-    public long GetTotalBytes(string directory) => disk.GetTotalBytes(directory);
 
     private void BeforeChange(string path) => beforeChange?.Invoke(path);
 
@@ -128,8 +109,8 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         try
         {
             var path = Path.Combine(directory, ProbeFile);
-            disk.Open(path, DiskOpen.OpenOrCreate).Dispose();
-            disk.DeleteFile(path);
+            Inner.Open(path, DiskOpen.OpenOrCreate).Dispose();
+            Inner.DeleteFile(path);
         }
         catch (IOException fault)
         {
@@ -145,26 +126,16 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
             onFault(fault);
     }
 
-    private sealed class WatchedFile(WatchedDisk owner, string path, IDiskFile file) : IDiskFile
+    private sealed class WatchedFile(WatchedDisk owner, string path, IDiskFile file) : ForwardingFile(file)
     {
-        public long Length => file.Length;
-
-        public SafeFileHandle? LendHandle() => file.LendHandle();
-
-        public void ReturnHandle() => file.ReturnHandle();
-
-        public void Advise(DiskAdvice advice, long offset, int lengthBytes) => file.Advise(advice, offset, lengthBytes);
-
-        public int Read(long offset, Span<byte> destination) => file.Read(offset, destination);
-
-        public void Write(long offset, ReadOnlySpan<byte> source)
+        public override void Write(long offset, ReadOnlySpan<byte> source)
         {
             owner.CheckOnline(path);
             owner._changes.Begin();
             try
             {
                 owner.BeforeChange(path);
-                file.Write(offset, source);
+                base.Write(offset, source);
             }
             catch (IOException e)
             {
@@ -177,11 +148,9 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
             }
         }
 
-        public void SetLength(long length) => owner.Change(path, () => file.SetLength(length));
+        public override void SetLength(long length) => owner.Change(path, () => base.SetLength(length));
 
-        public void Flush() => owner.Change(path, file.Flush, keepsContent: true, owner._flushes);
-
-        public void Dispose() => file.Dispose();
+        public override void Flush() => owner.Change(path, base.Flush, keepsContent: true, owner._flushes);
     }
 }
 
