@@ -73,3 +73,10 @@ public readonly record struct OffsetAndEpoch(long Offset, LeaderEpoch Epoch)
 
     public override string ToString() => $"{Offset}@{Epoch}";
 }
+
+/// <summary>Arranges partitions as Kafka's messages list them.</summary>
+public static class TopicPartitions
+{
+    public static List<(string Topic, List<int> Indexes)> ByTopic(this IEnumerable<TopicPartition> partitions) =>
+        [.. partitions.GroupBy(id => id.Topic, id => id.Partition, (topic, indexes) => (topic, indexes.ToList()), StringComparer.Ordinal)];
+}

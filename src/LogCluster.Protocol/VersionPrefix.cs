@@ -26,14 +26,14 @@ public static class VersionPrefix
         return T.Read(ref reader, Math.Min(version, T.HighestVersion));
     }
 
-    /// <summary>Encodes a message in version 0, behind that version. Null gives no bytes.</summary>
-    public static byte[] Encode<T>(T? message)
+    /// <summary>Encodes a message behind its version. Null gives no bytes.</summary>
+    public static byte[] Encode<T>(T? message, short version = 0)
         where T : class, IMessage<T>
     {
         if (message is null)
             return [];
         using var writer = new WireWriter();
-        Write(writer, message, version: 0);
+        Write(writer, message, version);
         return writer.WrittenSpan.ToArray();
     }
 
@@ -46,5 +46,14 @@ public static class VersionPrefix
         var reader = new WireReader(bytes);
         var message = Read<T>(ref reader, out _);
         return reader.Failed ? null : message;
+    }
+
+    /// <summary>Decodes the key or the value of a record in a log. Throws <see cref="InvalidDataException"/> if it is malformed.</summary>
+    public static T DecodeRecord<T>(ReadOnlyMemory<byte> bytes, out short version)
+        where T : IMessage<T>
+    {
+        var reader = new WireReader(bytes);
+        var message = Read<T>(ref reader, out version);
+        return reader.Failed ? throw new InvalidDataException($"The record cannot be read: {reader.Error}.") : message;
     }
 }

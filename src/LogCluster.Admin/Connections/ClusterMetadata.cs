@@ -72,13 +72,6 @@ public sealed class UnusableTopicException(string message, string topic) : Admin
         new($"Topic {topic}: {error.Describe()}.", topic) { Error = error };
 }
 
-/// <summary>Arranges partitions as Kafka's requests list them.</summary>
-internal static class PartitionLists
-{
-    public static IEnumerable<(string Topic, List<int> Indexes)> ByTopic(this IEnumerable<TopicPartition> partitions) =>
-        partitions.GroupBy(id => id.Topic, id => id.Partition, (topic, indexes) => (topic, indexes.ToList()), StringComparer.Ordinal);
-}
-
 /// <summary>A broker in the metadata.</summary>
 public sealed record BrokerInfo(NodeId Id, PeerAddress Address, string? Rack);
 

@@ -86,17 +86,13 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
                 new()
                 {
                     Name = RangeAssignor.Name,
-                    Metadata = Encode(new ConsumerProtocolSubscription { Topics = [.. topics] }, SubscriptionVersion),
+                    Metadata = VersionPrefix.Encode(new ConsumerProtocolSubscription { Topics = [.. topics] }, SubscriptionVersion),
                 },
             ],
         };
 
-    private static List<string> SubscribedTopics(ReadOnlyMemory<byte> metadata)
-    {
-        var reader = new WireReader(metadata);
-        var subscription = VersionPrefix.Read<ConsumerProtocolSubscription>(ref reader, out _);
-        return reader.Failed ? [] : subscription.Topics;
-    }
+    private static List<string> SubscribedTopics(ReadOnlyMemory<byte> metadata) =>
+        VersionPrefix.Decode<ConsumerProtocolSubscription>(metadata)?.Topics ?? [];
 
     private async Task<List<SyncGroupRequest.SyncGroupRequestAssignment>> AssignAsync(
         List<(string Member, IReadOnlyList<string> Topics)> members
@@ -111,7 +107,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
             var assignment = new ConsumerProtocolAssignment();
             foreach (var (topic, indexes) in partitions.ByTopic())
                 assignment.AssignedPartitions.Add(new() { Topic = topic, Partitions = indexes });
-            assignments.Add(new() { MemberId = member, Assignment = Encode(assignment, SubscriptionVersion) });
+            assignments.Add(new() { MemberId = member, Assignment = VersionPrefix.Encode(assignment, SubscriptionVersion) });
         }
 
         return assignments;
@@ -154,14 +150,6 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
                 topic.Partitions.Select(partition => new TopicPartition(topic.Topic, partition))
             ),
         ];
-    }
-
-    private static byte[] Encode<T>(T message, short version)
-        where T : IMessage<T>
-    {
-        using var writer = new WireWriter(128);
-        VersionPrefix.Write(writer, message, version);
-        return writer.WrittenMemory.ToArray();
     }
 
     /// <summary>Sends a heartbeat, and returns false when the member has to join again.</summary>

@@ -121,16 +121,13 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             // A broker without groups lists nothing.
             if (response.Body.ErrorCode != ErrorCode.CoordinatorNotAvailable)
                 response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
-            return
-            [
-                .. response.Body.Groups.Select(group => new GroupInfo(
-                    group.GroupId,
-                    group.ProtocolType,
-                    group.GroupState,
-                    group.GroupType,
-                    coordinator
-                )),
-            ];
+            return response.Body.Groups.ConvertAll(group => new GroupInfo(
+                group.GroupId,
+                group.ProtocolType,
+                group.GroupState,
+                group.GroupType,
+                coordinator
+            ));
         }
     }
 

@@ -241,14 +241,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>Deletes each group separately. The results have the order of the request.</summary>
-    public async Task<DeleteGroupsResponse> DeleteGroupsAsync(DeleteGroupsRequest request, Requester? requester = null)
-    {
-        var running = request.GroupsNames.Distinct(StringComparer.Ordinal).Select(id => DeleteGroupAsync(id, requester)).ToList();
-        var response = new DeleteGroupsResponse();
-        foreach (var result in running)
-            response.Results.Add(await result);
-        return response;
-    }
+    public async Task<DeleteGroupsResponse> DeleteGroupsAsync(DeleteGroupsRequest request, Requester? requester = null) =>
+        new()
+        {
+            Results = await request
+                .GroupsNames.Distinct(StringComparer.Ordinal)
+                .Select(id => DeleteGroupAsync(id, requester))
+                .InOrderAsync(),
+        };
 
     private Task<DeleteGroupsResponse.DeletableGroupResult> DeleteGroupAsync(string groupId, Requester? requester) =>
         _shards.RunAsync(

@@ -13,8 +13,7 @@ internal static class ShareStateRecords
     public static StateRecord Snapshot(ShareKey key, int snapshotEpoch, ShareState state, long nowMs) =>
         new(
             KeyOf(SnapshotType, key),
-            Encode(
-                0,
+            VersionPrefix.Encode(
                 new ShareSnapshotValue
                 {
                     SnapshotEpoch = snapshotEpoch,
@@ -33,8 +32,7 @@ internal static class ShareStateRecords
     public static StateRecord Update(ShareKey key, int snapshotEpoch, ShareState change) =>
         new(
             KeyOf(UpdateType, key),
-            Encode(
-                0,
+            VersionPrefix.Encode(
                 new ShareUpdateValue
                 {
                     SnapshotEpoch = snapshotEpoch,
@@ -54,17 +52,17 @@ internal static class ShareStateRecords
     /// </summary>
     public static (ShareKey Key, ShareState? State, int? SnapshotEpoch) Read(AppliedRecord record)
     {
-        var read = Decode<ShareSnapshotKey>(record.Key ?? default, out var type);
+        var read = VersionPrefix.DecodeRecord<ShareSnapshotKey>(record.Key ?? default, out var type);
         var key = new ShareKey(read.GroupId, new(read.TopicId, read.Partition));
         switch (type, record.Value)
         {
             case (SnapshotType, null):
                 return (key, null, null);
             case (SnapshotType, { } bytes):
-                var snapshot = Decode<ShareSnapshotValue>(bytes, out _);
+                var snapshot = VersionPrefix.DecodeRecord<ShareSnapshotValue>(bytes, out _);
                 return (key, StateOf(snapshot), snapshot.SnapshotEpoch);
             case (UpdateType, { } bytes):
-                return (key, ChangeOf(Decode<ShareUpdateValue>(bytes, out _)), null);
+                return (key, ChangeOf(VersionPrefix.DecodeRecord<ShareUpdateValue>(bytes, out _)), null);
             default:
                 throw new InvalidDataException($"The record has the unknown type {type}.");
         }
@@ -85,32 +83,17 @@ internal static class ShareStateRecords
         };
 
     /// <summary>The keys of both types have the same fields.</summary>
-    private static byte[] KeyOf(short type, ShareKey key) =>
-        Encode(
-            type,
-            new ShareSnapshotKey
-            {
-                GroupId = key.GroupId,
-                TopicId = key.Partition.TopicId,
-                Partition = key.Partition.Partition,
-            }
-        );
-
-    /// <param name="prefix">The type of a key, or the version of a value.</param>
-    private static byte[] Encode<T>(short prefix, T message)
-        where T : IMessage<T>
+    private static byte[] KeyOf(short type, ShareKey key)
     {
         using var writer = new WireWriter();
-        writer.WriteInt16(prefix);
-        message.Write(writer, version: 0);
+        writer.WriteInt16(type);
+        var fields = new ShareSnapshotKey
+        {
+            GroupId = key.GroupId,
+            TopicId = key.Partition.TopicId,
+            Partition = key.Partition.Partition,
+        };
+        fields.Write(writer, version: 0);
         return writer.WrittenSpan.ToArray();
-    }
-
-    private static T Decode<T>(ReadOnlyMemory<byte> bytes, out short prefix)
-        where T : IMessage<T>
-    {
-        var reader = new WireReader(bytes);
-        var message = VersionPrefix.Read<T>(ref reader, out prefix);
-        return reader.Failed ? throw new InvalidDataException($"The record cannot be read: {reader.Error}.") : message;
     }
 }

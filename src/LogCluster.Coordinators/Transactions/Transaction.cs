@@ -114,16 +114,9 @@ internal static class TransactionRecords
             TransactionPartitions =
                 transaction.State == TransactionState.Empty
                     ? null
-                    :
-                    [
-                        .. transaction
-                            .Partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new TransactionLogValue.PartitionsSchema
-                            {
-                                Topic = topic.Key,
-                                PartitionIds = [.. topic.Select(partition => partition.Partition)],
-                            }),
-                    ],
+                    : transaction
+                        .Partitions.ByTopic()
+                        .ConvertAll(one => new TransactionLogValue.PartitionsSchema { Topic = one.Topic, PartitionIds = one.Indexes }),
             TransactionLastUpdateTimestampMs = transaction.UpdatedMs,
             TransactionStartTimestampMs = transaction.StartedMs,
         };
@@ -133,20 +126,12 @@ internal static class TransactionRecords
             value.ClientTransactionVersion = transaction.ClientVersion;
         }
 
-        return new StateRecord(Key(transaction.Id), Write(value, hasTags ? TaggedVersion : (short)0));
+        return new StateRecord(Key(transaction.Id), VersionPrefix.Encode(value, hasTags ? TaggedVersion : (short)0));
     }
 
     public static StateRecord Tombstone(string id) => new(Key(id), null);
 
-    private static ReadOnlyMemory<byte> Key(string id) => Write(new TransactionLogKey { TransactionalId = id }, KeyVersion);
-
-    private static ReadOnlyMemory<byte> Write<T>(T message, short version)
-        where T : IMessage<T>
-    {
-        using var writer = new WireWriter();
-        VersionPrefix.Write(writer, message, version);
-        return writer.WrittenSpan.ToArray();
-    }
+    private static ReadOnlyMemory<byte> Key(string id) => VersionPrefix.Encode(new TransactionLogKey { TransactionalId = id }, KeyVersion);
 
     /// <summary>
     /// The value is null for a tombstone. Throws <see cref="InvalidDataException"/> for a record that no coordinator writes.
@@ -155,10 +140,10 @@ internal static class TransactionRecords
     {
         if (record.Key is not { } key)
             throw new InvalidDataException("The record has no key.");
-        var id = Read<TransactionLogKey>(key).TransactionalId;
+        var id = VersionPrefix.DecodeRecord<TransactionLogKey>(key, out _).TransactionalId;
         if (record.Value is not { } bytes)
             return (id, null);
-        var value = Read<TransactionLogValue>(bytes);
+        var value = VersionPrefix.DecodeRecord<TransactionLogValue>(bytes, out _);
         if (!Enum.IsDefined((TransactionState)value.TransactionStatus))
             throw new InvalidDataException($"The state {value.TransactionStatus} is unknown.");
         return (
@@ -182,13 +167,5 @@ internal static class TransactionRecords
                 ClientVersion = value.ClientTransactionVersion,
             }
         );
-    }
-
-    private static T Read<T>(ReadOnlyMemory<byte> bytes)
-        where T : IMessage<T>
-    {
-        var reader = new WireReader(bytes);
-        var message = VersionPrefix.Read<T>(ref reader, out _);
-        return reader.Failed ? throw new InvalidDataException($"The record cannot be read: {reader.Error}.") : message;
     }
 }

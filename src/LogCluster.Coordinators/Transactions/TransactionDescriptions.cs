@@ -20,16 +20,9 @@ internal static class TransactionDescriptions
             TransactionStartTimeMs = transaction.StartedMs,
             ProducerId = transaction.ProducerId,
             ProducerEpoch = transaction.ProducerEpoch,
-            Topics =
-            [
-                .. partitions
-                    .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                    .Select(topic => new DescribeTransactionsResponse.TopicData
-                    {
-                        Topic = topic.Key,
-                        Partitions = [.. topic.Select(partition => partition.Partition)],
-                    }),
-            ],
+            Topics = partitions
+                .ByTopic()
+                .ConvertAll(one => new DescribeTransactionsResponse.TopicData { Topic = one.Topic, Partitions = one.Indexes }),
         };
     }
 

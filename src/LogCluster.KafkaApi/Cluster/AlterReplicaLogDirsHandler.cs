@@ -29,41 +29,20 @@ public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, Partition
 
     private static AlterReplicaLogDirsResponse Respond(AlterReplicaLogDirsRequest request, Func<TopicPartition, string, ErrorCode> move)
     {
-        var results = request
-            .Dirs.SelectMany(directory =>
-                directory.Topics.SelectMany(topic =>
-                    topic
-                        .Partitions.Distinct()
-                        .Select(index =>
-                            (
-                                Topic: topic.Name,
-                                Index: index,
-                                Error: move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
-                            )
-                        )
-                )
-            )
-            .ToList();
-        return new AlterReplicaLogDirsResponse
-        {
-            Results =
-            [
-                .. results
-                    .GroupBy(result => result.Topic, StringComparer.Ordinal)
-                    .Select(topic => new AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult
-                    {
-                        TopicName = topic.Key,
-                        Partitions =
-                        [
-                            .. topic.Select(result => new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
-                            {
-                                PartitionIndex = result.Index,
-                                ErrorCode = result.Error,
-                            }),
-                        ],
-                    }),
-            ],
-        };
+        var results =
+            from directory in request.Dirs
+            from topic in directory.Topics
+            from index in topic.Partitions.Distinct()
+            let error = move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
+            group new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
+            {
+                PartitionIndex = index,
+                ErrorCode = error,
+            } by topic.Name;
+        var response = new AlterReplicaLogDirsResponse();
+        foreach (var topic in results)
+            response.Results.Add(new() { TopicName = topic.Key, Partitions = [.. topic] });
+        return response;
     }
 
     private ErrorCode Move(TopicPartition name, string path)

@@ -31,7 +31,7 @@ public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, 
         return new(
             new ApiVersionsResponse
             {
-                ApiKeys = [.. context.Table.Offered.Select(Describe)],
+                ApiKeys = [.. context.Table.Offered.Select(ApiTable.Describe)],
                 SupportedFeatures =
                 [
                     .. SupportedFeatures
@@ -56,14 +56,6 @@ public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, 
     /// <summary>The levels in the metadata, and kraft.version, which the voters of the metadata log have.</summary>
     private ImmutableSortedDictionary<string, short> Finalized(MetadataImage image) =>
         raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
-
-    private static ApiVersionsResponse.ApiVersion Describe(ApiInfo api) =>
-        new()
-        {
-            ApiKey = (short)api.Key,
-            MinVersion = api.AdvertisedLowestVersion,
-            MaxVersion = api.HighestStableVersion,
-        };
 
     private static ApiVersionsResponse.SupportedFeatureKey Describe((string Name, short Min, short Max) feature) =>
         new()

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
@@ -52,10 +53,12 @@ public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupP
     )
     {
         if (protocol.CheckEnabled() is { } disabled)
-            return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
+            return new() { Groups = request.GroupIds.ConvertAll(id => ConsumerGroupService.Undescribed(id, disabled)) };
         var response = await groups.Consumers.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
-            GroupApis.CheckVisible(context.Access, TopicsOf(group)) is { } fault ? Rejected(group.GroupId, fault) : group
+            GroupApis.CheckVisible(context.Access, TopicsOf(group)) is { } fault
+                ? ConsumerGroupService.Undescribed(group.GroupId, fault)
+                : group
         );
         foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
             group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
@@ -67,12 +70,4 @@ public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupP
             member => member.Assignment.TopicPartitions.Concat(member.TargetAssignment.TopicPartitions),
             (_, topic) => topic.TopicName
         );
-
-    private static ConsumerGroupDescribeResponse.DescribedGroup Rejected(string groupId, Fault fault) =>
-        new()
-        {
-            GroupId = groupId,
-            ErrorCode = fault.Code,
-            ErrorMessage = fault.Message,
-        };
 }

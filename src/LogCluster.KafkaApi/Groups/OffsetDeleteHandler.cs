@@ -81,13 +81,10 @@ public sealed class OffsetDeleteHandler(GroupCoordinator groups, MetadataCache m
         new()
         {
             Name = name,
-            Partitions =
-            [
-                .. partitions.Select(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
-                {
-                    PartitionIndex = partition.PartitionIndex,
-                    ErrorCode = error,
-                }),
-            ],
+            Partitions = partitions.ConvertAll(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
+            {
+                PartitionIndex = partition.PartitionIndex,
+                ErrorCode = error,
+            }),
         };
 }

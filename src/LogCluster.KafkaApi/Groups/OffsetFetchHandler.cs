@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
@@ -30,10 +31,8 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     {
         if (context.Version < SeveralGroupsVersion)
             return await FetchOneAsync(request, context);
-        var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context)).ToList();
-        var response = new OffsetFetchResponse();
-        foreach (var group in running)
-            response.Groups.Add(await group);
+        var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context));
+        var response = new OffsetFetchResponse { Groups = await running.InOrderAsync() };
         if (request.WantsNotes)
             await AddNotesAsync(response, request.WantsVerdicts, context.Access);
         foreach (
@@ -73,12 +72,9 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
             return new OffsetFetchResponse { Topics = [.. group.Topics.Select(topic => Downgrade(topic.Name, topic.Partitions))] };
         var rejected = new OffsetFetchResponse { ErrorCode = group.ErrorCode };
         if (context.Version < GroupErrorVersion)
-            rejected.Topics =
-            [
-                .. request.Topics!.Select(topic =>
-                    Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode)))
-                ),
-            ];
+            rejected.Topics = request.Topics!.ConvertAll(topic =>
+                Downgrade(topic.Name, topic.PartitionIndexes.Select(index => Rejected(index, group.ErrorCode)))
+            );
         return rejected;
     }
 

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
@@ -85,11 +86,11 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
     )
     {
         if (protocol.CheckEnabled() is { } disabled)
-            return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
+            return new() { Groups = request.GroupIds.ConvertAll(id => StreamsGroupService.Undescribed(id, disabled)) };
         var response = await groups.Streams.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
             GroupApis.CheckVisible(context.Access, group.Topology?.Subtopologies?.SelectMany(TopicsOf) ?? []) is { } fault
-                ? Rejected(group.GroupId, fault)
+                ? StreamsGroupService.Undescribed(group.GroupId, fault)
                 : group
         );
         foreach (var group in response.Groups.Where(group => group.ErrorCode == ErrorCode.None))
@@ -108,14 +109,6 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
             .. part.RepartitionSinkTopics,
             .. part.RepartitionSourceTopics.Concat(part.StateChangelogTopics).Select(topic => topic.Name),
         ];
-
-    private static StreamsGroupDescribeResponse.DescribedGroup Rejected(string groupId, Fault fault) =>
-        new()
-        {
-            GroupId = groupId,
-            ErrorCode = fault.Code,
-            ErrorMessage = fault.Message,
-        };
 }
 
 /// <summary>StreamsGroupTopologyDescriptionUpdate 0: refused, as by a Kafka without the plugin that stores descriptions.</summary>

@@ -40,7 +40,7 @@ public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupPro
     protected override async ValueTask<ShareGroupDescribeResponse?> HandleAsync(ShareGroupDescribeRequest request, RequestContext context)
     {
         if (protocol.CheckEnabled() is { } disabled)
-            return new() { Groups = request.GroupIds.ConvertAll(id => Rejected(id, disabled)) };
+            return new() { Groups = request.GroupIds.ConvertAll(id => ShareGroupService.Undescribed(id, disabled)) };
         var response = await groups.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
             GroupApis.CheckVisible(
@@ -48,19 +48,11 @@ public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupPro
                 group.Members.SelectMany(member => member.Assignment.TopicPartitions, (_, topic) => topic.TopicName)
             )
                 is { } fault
-                ? Rejected(group.GroupId, fault)
+                ? ShareGroupService.Undescribed(group.GroupId, fault)
                 : group
         );
         foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
             group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));
         return response;
     }
-
-    private static ShareGroupDescribeResponse.DescribedGroup Rejected(string groupId, Fault fault) =>
-        new()
-        {
-            GroupId = groupId,
-            ErrorCode = fault.Code,
-            ErrorMessage = fault.Message,
-        };
 }

@@ -103,23 +103,23 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     {
         if (context.Api != ApiKey.ApiVersions)
             throw new InvalidFrameException($"Version {context.Version} of {context.Api} is not supported. {Advice(context.ClientId)}");
-        var own = ApiVersions.Get(ApiKey.ApiVersions);
+
         var response = new ApiVersionsResponse
         {
             ErrorCode = ErrorCode.UnsupportedVersion,
-            ApiKeys =
-            [
-                new()
-                {
-                    ApiKey = (short)own.Key,
-                    MinVersion = own.AdvertisedLowestVersion,
-                    MaxVersion = own.HighestStableVersion,
-                },
-            ],
+            ApiKeys = [Describe(ApiVersions.Get(ApiKey.ApiVersions))],
         };
         context.ReleaseRequest();
         return new RequestRun(default, new ValueTask<WireWriter?>(context.Write(response, version: 0)));
     }
+
+    internal static ApiVersionsResponse.ApiVersion Describe(ApiInfo api) =>
+        new()
+        {
+            ApiKey = (short)api.Key,
+            MinVersion = api.AdvertisedLowestVersion,
+            MaxVersion = api.HighestStableVersion,
+        };
 
     /// <summary>Completes when the request has ended, and never fails.</summary>
     private static async ValueTask EndOf(ValueTask<WireWriter?> response)

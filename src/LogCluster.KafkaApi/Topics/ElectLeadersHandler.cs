@@ -38,21 +38,15 @@ public sealed class ElectLeadersHandler(ControllerClient controller) : ApiHandle
         new()
         {
             ErrorCode = version >= ErrorVersion ? fault.Code : ErrorCode.None,
-            ReplicaElectionResults =
-            [
-                .. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
+            ReplicaElectionResults = (request.TopicPartitions ?? []).ConvertAll(topic => new ElectLeadersResponse.ReplicaElectionResult
+            {
+                Topic = topic.Topic,
+                PartitionResult = topic.Partitions.ConvertAll(partition => new ElectLeadersResponse.PartitionResult
                 {
-                    Topic = topic.Topic,
-                    PartitionResult =
-                    [
-                        .. topic.Partitions.Select(partition => new ElectLeadersResponse.PartitionResult
-                        {
-                            PartitionId = partition,
-                            ErrorCode = fault.Code,
-                            ErrorMessage = fault.Message,
-                        }),
-                    ],
+                    PartitionId = partition,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = fault.Message,
                 }),
-            ],
+            }),
         };
 }

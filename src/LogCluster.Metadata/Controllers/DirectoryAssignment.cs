@@ -22,33 +22,20 @@ internal sealed class DirectoryAssignment(ControllerState state)
         if (state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale)
             return new(new AssignReplicasToDirsResponse { ErrorCode = stale }, []);
         var broker = _image.Brokers[new NodeId(request.BrokerId)];
-        var response = new AssignReplicasToDirsResponse();
-        foreach (var directory in request.Directories)
+        var directories = request.Directories.ConvertAll(directory => new AssignReplicasToDirsResponse.DirectoryData
         {
-            response.Directories.Add(
-                new()
+            Id = directory.Id,
+            Topics = directory.Topics.ConvertAll(topic => new AssignReplicasToDirsResponse.TopicData
+            {
+                TopicId = topic.TopicId,
+                Partitions = topic.Partitions.ConvertAll(partition => new AssignReplicasToDirsResponse.PartitionData
                 {
-                    Id = directory.Id,
-                    Topics =
-                    [
-                        .. directory.Topics.Select(topic => new AssignReplicasToDirsResponse.TopicData
-                        {
-                            TopicId = topic.TopicId,
-                            Partitions =
-                            [
-                                .. topic.Partitions.Select(partition => new AssignReplicasToDirsResponse.PartitionData
-                                {
-                                    PartitionIndex = partition.PartitionIndex,
-                                    ErrorCode = Assign(broker, directory.Id, topic.TopicId, partition.PartitionIndex),
-                                }),
-                            ],
-                        }),
-                    ],
-                }
-            );
-        }
-
-        return new(response, _records);
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = Assign(broker, directory.Id, topic.TopicId, partition.PartitionIndex),
+                }),
+            }),
+        });
+        return new(new AssignReplicasToDirsResponse { Directories = directories }, _records);
     }
 
     private ErrorCode Assign(BrokerImage broker, Uuid directory, Uuid topicId, int index)

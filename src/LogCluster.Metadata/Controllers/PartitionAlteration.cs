@@ -32,14 +32,9 @@ internal sealed class PartitionAlteration(ControllerState state)
                 new()
                 {
                     TopicId = requested.TopicId,
-                    Partitions =
-                    [
-                        .. requested.Partitions.Select(partition =>
-                            topic is null
-                                ? Reject(partition, ErrorCode.UnknownTopicId)
-                                : Alter(new NodeId(request.BrokerId), topic, partition)
-                        ),
-                    ],
+                    Partitions = requested.Partitions.ConvertAll(partition =>
+                        topic is null ? Reject(partition, ErrorCode.UnknownTopicId) : Alter(new NodeId(request.BrokerId), topic, partition)
+                    ),
                 }
             );
         }

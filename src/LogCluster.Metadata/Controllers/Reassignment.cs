@@ -30,12 +30,9 @@ internal sealed class Reassignment(ControllerState state)
                 new()
                 {
                     Name = topic.Name,
-                    Partitions =
-                    [
-                        .. topic.Partitions.Select(partition =>
-                            Result(partition, Reassign(topic.Name, partition, request.AllowReplicationFactorChange))
-                        ),
-                    ],
+                    Partitions = topic.Partitions.ConvertAll(partition =>
+                        Result(partition, Reassign(topic.Name, partition, request.AllowReplicationFactorChange))
+                    ),
                 }
             );
         }

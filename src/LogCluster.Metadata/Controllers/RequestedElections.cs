@@ -95,14 +95,11 @@ internal sealed class RequestedElections(ControllerState state)
         return new ElectLeadersResponse
         {
             ErrorCode = fault.Code,
-            ReplicaElectionResults =
-            [
-                .. (request.TopicPartitions ?? []).Select(topic => new ElectLeadersResponse.ReplicaElectionResult
-                {
-                    Topic = topic.Topic,
-                    PartitionResult = [.. topic.Partitions.Select(partition => Result(partition, fault))],
-                }),
-            ],
+            ReplicaElectionResults = (request.TopicPartitions ?? []).ConvertAll(topic => new ElectLeadersResponse.ReplicaElectionResult
+            {
+                Topic = topic.Topic,
+                PartitionResult = [.. topic.Partitions.Select(partition => Result(partition, fault))],
+            }),
         };
     }
 

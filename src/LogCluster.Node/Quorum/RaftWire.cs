@@ -399,7 +399,7 @@ public sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers Pe
     public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
         where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
 
-    /// <summary>The address of a leader on a listener, as a response lists it; empty if there is no leader, or its address is unknown.</summary>
+    /// <summary>The address of a leader on a listener, as a response lists it; empty without a leader or a known address.</summary>
     public List<Shared.QuorumEndpoint> EndpointsOf(NodeId leader, string listener)
     {
         if (leader == NodeId.None)

@@ -62,36 +62,16 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
     /// <summary>Returns false when something must be sent again.</summary>
     private async Task<bool> SendAsync(ControllerClient controller, List<KeyValuePair<(Uuid TopicId, int Partition), Uuid>> batch)
     {
-        var request = new AssignReplicasToDirsRequest
+        var request = new AssignReplicasToDirsRequest { BrokerId = self.Value, BrokerEpoch = brokers.OwnEpoch };
+        foreach (var directory in batch.GroupBy(entry => entry.Value, entry => entry.Key))
         {
-            BrokerId = self.Value,
-            BrokerEpoch = brokers.OwnEpoch,
-            Directories =
-            [
-                .. batch
-                    .GroupBy(entry => entry.Value)
-                    .Select(directory => new AssignReplicasToDirsRequest.DirectoryData
-                    {
-                        Id = directory.Key,
-                        Topics =
-                        [
-                            .. directory
-                                .GroupBy(entry => entry.Key.TopicId)
-                                .Select(topic => new AssignReplicasToDirsRequest.TopicData
-                                {
-                                    TopicId = topic.Key,
-                                    Partitions =
-                                    [
-                                        .. topic.Select(entry => new AssignReplicasToDirsRequest.PartitionData
-                                        {
-                                            PartitionIndex = entry.Key.Partition,
-                                        }),
-                                    ],
-                                }),
-                        ],
-                    }),
-            ],
-        };
+            request.Directories.Add(new() { Id = directory.Key });
+            foreach (var topic in directory.GroupBy(key => key.TopicId, key => key.Partition))
+            {
+                var partitions = topic.Select(index => new AssignReplicasToDirsRequest.PartitionData { PartitionIndex = index });
+                request.Directories[^1].Topics.Add(new() { TopicId = topic.Key, Partitions = [.. partitions] });
+            }
+        }
         try
         {
             var response = await controller.AssignReplicasToDirsAsync(request);

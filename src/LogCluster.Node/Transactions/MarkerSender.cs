@@ -118,35 +118,21 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
         List<TopicPartition> partitions
     )
     {
-        var request = new WriteTxnMarkersRequest
+        var marker = new WriteTxnMarkersRequest.WritableTxnMarker
         {
-            Markers =
-            [
-                new()
-                {
-                    ProducerId = pending.Producer.ProducerId,
-                    ProducerEpoch = pending.Producer.ProducerEpoch,
-                    TransactionResult = pending.IsCommit,
-                    CoordinatorEpoch = pending.CoordinatorEpoch,
-                    TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
-                    Topics =
-                    [
-                        .. partitions
-                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new WriteTxnMarkersRequest.WritableTxnMarkerTopic
-                            {
-                                Name = topic.Key,
-                                PartitionIndexes = [.. topic.Select(partition => partition.Partition)],
-                            }),
-                    ],
-                },
-            ],
+            ProducerId = pending.Producer.ProducerId,
+            ProducerEpoch = pending.Producer.ProducerEpoch,
+            TransactionResult = pending.IsCommit,
+            CoordinatorEpoch = pending.CoordinatorEpoch,
+            TransactionVersion = pending.HasOwnEpoch ? (sbyte)2 : (sbyte)0,
         };
-        using var response = await router.SendAsync(leader, request, WriteTxnMarkersVersion);
+        foreach (var (topic, indexes) in partitions.ByTopic())
+            marker.Topics.Add(new() { Name = topic, PartitionIndexes = indexes });
+        using var response = await router.SendAsync(leader, new WriteTxnMarkersRequest { Markers = [marker] }, WriteTxnMarkersVersion);
         return
         [
-            .. from marker in response.Body.Markers
-            from topic in marker.Topics
+            .. from result in response.Body.Markers
+            from topic in result.Topics
             from partition in topic.Partitions
             select (new TopicPartition(topic.Name, partition.PartitionIndex), partition.ErrorCode),
         ];

@@ -93,30 +93,16 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
         bool adds
     )
     {
-        var request = new AddPartitionsToTxnRequest
+        var asked = new AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction
         {
-            Transactions =
-            [
-                new()
-                {
-                    TransactionalId = producer.TransactionalId,
-                    ProducerId = producer.ProducerId,
-                    ProducerEpoch = producer.ProducerEpoch,
-                    VerifyOnly = !adds,
-                    Topics =
-                    [
-                        .. partitions
-                            .GroupBy(partition => partition.Topic, StringComparer.Ordinal)
-                            .Select(topic => new AddPartitionsToTxnRequest.AddPartitionsToTxnTopic
-                            {
-                                Name = topic.Key,
-                                Partitions = [.. topic.Select(partition => partition.Partition)],
-                            }),
-                    ],
-                },
-            ],
+            TransactionalId = producer.TransactionalId,
+            ProducerId = producer.ProducerId,
+            ProducerEpoch = producer.ProducerEpoch,
+            VerifyOnly = !adds,
         };
-        using var response = await router.SendAsync(leader, request, AddPartitionsVersion);
+        foreach (var (topic, indexes) in partitions.ByTopic())
+            asked.Topics.Add(new() { Name = topic, Partitions = indexes });
+        using var response = await router.SendAsync(leader, new AddPartitionsToTxnRequest { Transactions = [asked] }, AddPartitionsVersion);
         return
         [
             .. from transaction in response.Body.ResultsByTransaction

@@ -3,12 +3,6 @@ namespace LogCluster.Records;
 /// <summary>The numbers of one record, and the positions of its other fields in the body (the part after the length).</summary>
 internal struct RecordFields
 {
-    /// <summary>
-    /// The size of the smallest record, with one byte each for attributes, timestamp delta, offset delta, key length, value length and
-    /// header count.
-    /// </summary>
-    public const int BodyBytesMin = 6;
-
     public sbyte Attributes;
     public long TimestampDelta;
     public int OffsetDelta;

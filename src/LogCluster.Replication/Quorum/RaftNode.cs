@@ -71,9 +71,6 @@ public sealed class RaftNode
     /// <summary>The voters in force, committed or not.</summary>
     public VoterSet Voters => _state.Voters;
 
-    /// <summary>The leader has committed a record of its own epoch, so its high watermark is up to date.</summary>
-    public bool IsLeaderOfCommittedEpoch => _state.Role is LeaderRole leader && _state.HighWatermark > leader.EpochStartOffset;
-
     /// <summary>When <see cref="Tick"/> is due.</summary>
     public long NextDeadlineMs => _state.Role.DeadlineMs;
 

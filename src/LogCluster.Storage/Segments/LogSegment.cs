@@ -121,8 +121,6 @@ internal sealed class LogSegment
         }
     }
 
-    public bool IsFileOpen => Volatile.Read(ref _file) is not null;
-
     public SegmentFile NameOf(string extension) => new(_directory, BaseOffset, extension + _suffix);
 
     /// <summary>

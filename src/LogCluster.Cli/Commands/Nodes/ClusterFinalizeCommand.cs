@@ -79,14 +79,11 @@ internal static class ClusterFinalizeCommand
             new UpdateFeaturesRequest
             {
                 TimeoutMs = admin.Cluster.TimeoutMs,
-                FeatureUpdates =
-                [
-                    .. raises.Select(raise => new UpdateFeaturesRequest.FeatureUpdateKey
-                    {
-                        Feature = raise.Feature,
-                        MaxVersionLevel = raise.Possible,
-                    }),
-                ],
+                FeatureUpdates = raises.ConvertAll(raise => new UpdateFeaturesRequest.FeatureUpdateKey
+                {
+                    Feature = raise.Feature,
+                    MaxVersionLevel = raise.Possible,
+                }),
             }
         );
         response.Body.ErrorCode.ThrowIfError("Feature levels", response.Body.ErrorMessage);

@@ -41,15 +41,12 @@ internal static class Leaves
     public static LeaveGroupResponse NoGroup(LeaveGroupRequest request) =>
         new()
         {
-            Members =
-            [
-                .. request.Members.Select(member => new LeaveGroupResponse.MemberResponse
-                {
-                    MemberId = member.MemberId,
-                    GroupInstanceId = member.GroupInstanceId,
-                    ErrorCode = ErrorCode.UnknownMemberId,
-                }),
-            ],
+            Members = request.Members.ConvertAll(member => new LeaveGroupResponse.MemberResponse
+            {
+                MemberId = member.MemberId,
+                GroupInstanceId = member.GroupInstanceId,
+                ErrorCode = ErrorCode.UnknownMemberId,
+            }),
         };
 
     private static ErrorCode Leave(ClassicGroup group, string memberId, string? instanceId, GroupDecisionBuilder decision)

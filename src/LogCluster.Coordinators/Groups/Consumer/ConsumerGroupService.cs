@@ -47,14 +47,17 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
                 request.GroupIds,
                 ConsumerGroup.TypeName,
                 (ConsumerGroup group, GroupDecisionBuilder decision) => Describe(group, decision),
-                (id, fault) =>
-                    new()
-                    {
-                        GroupId = id,
-                        ErrorCode = fault.Code,
-                        ErrorMessage = fault.Message,
-                    }
+                Undescribed
             ),
+        };
+
+    /// <summary>What the response says of a group that cannot be described.</summary>
+    public static ConsumerGroupDescribeResponse.DescribedGroup Undescribed(string groupId, Fault fault) =>
+        new()
+        {
+            GroupId = groupId,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
         };
 
     private Fault? Validate(ConsumerGroupHeartbeatRequest request)

@@ -35,7 +35,7 @@ internal static class OffsetCommits
             decision.Requester?.Audit($"created group/{request.GroupId}");
         else if (commit.IsAnonymous)
             NoteReset(group, entry.Offsets, request, decision);
-        return new OffsetCommitResponse { Topics = [.. request.Topics.Select(topic => Commit(request, topic, decision))] };
+        return Respond(request, (topic, partition) => Commit(request, topic, partition, decision));
     }
 
     /// <summary>
@@ -72,26 +72,7 @@ internal static class OffsetCommits
             group.GroupEndOffset > (offsets.Find(move.Topic, move.Partition)?.RecordOffset ?? 0);
     }
 
-    public static OffsetCommitResponse Rejected(OffsetCommitRequest request, ErrorCode error) =>
-        new()
-        {
-            Topics =
-            [
-                .. request.Topics.Select(topic =>
-                    Topic(topic, topic.Partitions.Select(partition => Partition(partition.PartitionIndex, error)))
-                ),
-            ],
-        };
-
-    private static OffsetCommitResponse.OffsetCommitResponseTopic Commit(
-        OffsetCommitRequest request,
-        OffsetCommitRequest.OffsetCommitRequestTopic topic,
-        GroupDecisionBuilder decision
-    ) =>
-        Topic(
-            topic,
-            topic.Partitions.Select(partition => Partition(partition.PartitionIndex, Commit(request, topic, partition, decision)))
-        );
+    public static OffsetCommitResponse Rejected(OffsetCommitRequest request, ErrorCode error) => Respond(request, (_, _) => error);
 
     private static ErrorCode Commit(
         OffsetCommitRequest request,
@@ -118,17 +99,21 @@ internal static class OffsetCommits
         return ErrorCode.None;
     }
 
-    private static OffsetCommitResponse.OffsetCommitResponseTopic Topic(
-        OffsetCommitRequest.OffsetCommitRequestTopic topic,
-        IEnumerable<OffsetCommitResponse.OffsetCommitResponsePartition> partitions
+    private static OffsetCommitResponse Respond(
+        OffsetCommitRequest request,
+        Func<OffsetCommitRequest.OffsetCommitRequestTopic, OffsetCommitRequest.OffsetCommitRequestPartition, ErrorCode> errorOf
     ) =>
         new()
         {
-            Name = topic.Name,
-            TopicId = topic.TopicId,
-            Partitions = [.. partitions],
+            Topics = request.Topics.ConvertAll(topic => new OffsetCommitResponse.OffsetCommitResponseTopic
+            {
+                Name = topic.Name,
+                TopicId = topic.TopicId,
+                Partitions = topic.Partitions.ConvertAll(partition => new OffsetCommitResponse.OffsetCommitResponsePartition
+                {
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = errorOf(topic, partition),
+                }),
+            }),
         };
-
-    private static OffsetCommitResponse.OffsetCommitResponsePartition Partition(int index, ErrorCode error) =>
-        new() { PartitionIndex = index, ErrorCode = error };
 }

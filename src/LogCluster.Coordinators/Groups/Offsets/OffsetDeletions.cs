@@ -22,21 +22,14 @@ internal static class OffsetDeletions
         var (response, isPaused) = (new OffsetDeleteResponse(), group.IsPaused(decision));
         foreach (var topic in request.Topics)
         {
-            var result = new OffsetDeleteResponse.OffsetDeleteResponseTopic { Name = topic.Name };
-            foreach (var partition in topic.Partitions)
+            var partitions = topic.Partitions.ConvertAll(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
             {
-                result.Partitions.Add(
-                    new()
-                    {
-                        PartitionIndex = partition.PartitionIndex,
-                        ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isPaused)
-                            ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
-                            : ErrorCode.GroupSubscribedToTopic,
-                    }
-                );
-            }
-
-            response.Topics.Add(result);
+                PartitionIndex = partition.PartitionIndex,
+                ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isPaused)
+                    ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
+                    : ErrorCode.GroupSubscribedToTopic,
+            });
+            response.Topics.Add(new() { Name = topic.Name, Partitions = partitions });
         }
 
         var moves =

@@ -72,20 +72,14 @@ internal static class TransactionalCommits
     ) =>
         new()
         {
-            Topics =
-            [
-                .. request.Topics.Select(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+            Topics = request.Topics.ConvertAll(topic => new TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
+            {
+                Name = topic.Name,
+                Partitions = topic.Partitions.ConvertAll(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
                 {
-                    Name = topic.Name,
-                    Partitions =
-                    [
-                        .. topic.Partitions.Select(partition => new TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
-                        {
-                            PartitionIndex = partition.PartitionIndex,
-                            ErrorCode = errorOf((topic.Name, partition)),
-                        }),
-                    ],
+                    PartitionIndex = partition.PartitionIndex,
+                    ErrorCode = errorOf((topic.Name, partition)),
                 }),
-            ],
+            }),
         };
 }

@@ -46,14 +46,17 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
                 request.GroupIds,
                 ShareGroup.TypeName,
                 (ShareGroup group, GroupDecisionBuilder decision) => Describe(group, decision.Image),
-                (id, fault) =>
-                    new()
-                    {
-                        GroupId = id,
-                        ErrorCode = fault.Code,
-                        ErrorMessage = fault.Message,
-                    }
+                Undescribed
             ),
+        };
+
+    /// <summary>What the response says of a group that cannot be described.</summary>
+    public static ShareGroupDescribeResponse.DescribedGroup Undescribed(string groupId, Fault fault) =>
+        new()
+        {
+            GroupId = groupId,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
         };
 
     /// <summary>The partitions that have a state; none for a group that is no share group.</summary>

@@ -37,14 +37,17 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
                 request.GroupIds,
                 StreamsGroup.TypeName,
                 (StreamsGroup group, GroupDecisionBuilder decision) => Describe(group, group.LayoutIn(decision.Image)),
-                (id, fault) =>
-                    new()
-                    {
-                        GroupId = id,
-                        ErrorCode = fault.Code,
-                        ErrorMessage = fault.Message,
-                    }
+                Undescribed
             ),
+        };
+
+    /// <summary>What the response says of a group that cannot be described.</summary>
+    public static DescribedGroup Undescribed(string groupId, Fault fault) =>
+        new()
+        {
+            GroupId = groupId,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
         };
 
     private static string? FlawOf(StreamsGroupHeartbeatRequest request) =>
