@@ -47,11 +47,5 @@ public abstract class Compressor : IDisposable
             _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
         };
 
-    public void Dispose()
-    {
-        Dispose(disposing: true);
-        GC.SuppressFinalize(this);
-    }
-
-    protected virtual void Dispose(bool disposing) { }
+    public abstract void Dispose();
 }

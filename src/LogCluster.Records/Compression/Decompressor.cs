@@ -80,13 +80,7 @@ public abstract class Decompressor : IDisposable
             _ => throw new ArgumentOutOfRangeException(nameof(codec), codec, "Not a codec that compresses"),
         };
 
-    public void Dispose()
-    {
-        Dispose(disposing: true);
-        GC.SuppressFinalize(this);
-    }
-
-    protected virtual void Dispose(bool disposing) { }
+    public abstract void Dispose();
 }
 
 /// <summary>How a read from a compressed stream ended.</summary>

@@ -57,10 +57,5 @@ internal sealed unsafe class GzipCompressor : Compressor
         GC.KeepAlive(_handle);
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle?.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle?.Dispose();
 }

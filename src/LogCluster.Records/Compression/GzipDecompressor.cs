@@ -59,10 +59,5 @@ internal sealed unsafe class GzipDecompressor : Decompressor
         }
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle.Dispose();
 }

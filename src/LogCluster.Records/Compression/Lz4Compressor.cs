@@ -74,10 +74,5 @@ internal sealed unsafe class Lz4Compressor : Compressor
         output.Advance((int)result);
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle.Dispose();
 }

@@ -71,10 +71,5 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
             : DecompressStatus.Damaged;
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle.Dispose();
 }

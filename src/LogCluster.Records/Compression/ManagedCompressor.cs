@@ -39,14 +39,9 @@ internal sealed class ManagedCompressor(CompressionCodec codec) : Compressor
         (_output, _encoder) = (null, Stream.Null);
     }
 
-    protected override void Dispose(bool disposing)
+    public override void Dispose()
     {
-        if (disposing)
-        {
-            _encoder.Dispose();
-            _output?.Dispose();
-        }
-
-        base.Dispose(disposing);
+        _encoder.Dispose();
+        _output?.Dispose();
     }
 }

@@ -45,10 +45,5 @@ internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
     private Stream Open(MemoryStream source) =>
         codec == CompressionCodec.Gzip ? new GZipStream(source, CompressionMode.Decompress) : LZ4Stream.Decode(source);
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _decoder?.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _decoder?.Dispose();
 }

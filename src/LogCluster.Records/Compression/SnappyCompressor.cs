@@ -50,4 +50,6 @@ internal sealed class SnappyCompressor : Compressor
         output.Advance(SnappyFraming.LengthSizeBytes + size);
         _length = 0;
     }
+
+    public override void Dispose() { }
 }

@@ -131,10 +131,5 @@ internal sealed class SnappyDecompressor : Decompressor
         _block = [];
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            ReleaseBlock();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => ReleaseBlock();
 }

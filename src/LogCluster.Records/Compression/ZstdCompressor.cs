@@ -48,10 +48,5 @@ internal sealed unsafe class ZstdCompressor : Compressor
         GC.KeepAlive(_handle);
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle.Dispose();
 }

@@ -67,10 +67,5 @@ internal sealed unsafe class ZstdDecompressor : Decompressor
         }
     }
 
-    protected override void Dispose(bool disposing)
-    {
-        if (disposing)
-            _handle.Dispose();
-        base.Dispose(disposing);
-    }
+    public override void Dispose() => _handle.Dispose();
 }
