@@ -94,33 +94,6 @@ public ref struct WireReader
         return 0;
     }
 
-    /// <summary>Zig-zag int32.</summary>
-    public int ReadVarint()
-    {
-        var raw = ReadUnsignedVarint();
-        return (int)(raw >> 1) ^ -(int)(raw & 1);
-    }
-
-    /// <summary>Zig-zag int64 of at most ten bytes.</summary>
-    public long ReadVarlong()
-    {
-        ulong value = 0;
-        for (var shift = 0; shift <= 63; shift += 7)
-        {
-            var b = (byte)ReadInt8();
-            if (Failed)
-                return 0;
-            if (shift == 63 && b > 1)
-                break;
-            value |= (ulong)(b & 0x7f) << shift;
-            if ((b & 0x80) == 0)
-                return (long)(value >> 1) ^ -(long)(value & 1);
-        }
-
-        Fail(WireError.MalformedVarint);
-        return 0;
-    }
-
     /// <summary>The length of a compact string, bytes or array (sent as length + 1); -1 is null.</summary>
     public int ReadCompactLength()
     {

@@ -20,19 +20,6 @@ public sealed class WireReaderTests
         Assert.Equal(error, reader.Error);
     }
 
-    [Theory]
-    [InlineData("00", 0L)]
-    [InlineData("01", -1L)]
-    [InlineData("feffffffffffffffff01", long.MaxValue)]
-    [InlineData("ffffffffffffffffff01", long.MinValue)]
-    [InlineData("ffffffffffffffffff03", 0L, WireError.MalformedVarint)]
-    public void A_varlong_has_at_most_ten_bytes(string hex, long expected, WireError error = WireError.None)
-    {
-        var reader = new WireReader(Convert.FromHexString(hex));
-        Assert.Equal(expected, reader.ReadVarlong());
-        Assert.Equal(error, reader.Error);
-    }
-
     [Fact]
     public void Null_and_empty_bytes_remain_different()
     {

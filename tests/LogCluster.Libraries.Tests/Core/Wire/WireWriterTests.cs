@@ -18,8 +18,6 @@ public sealed class WireWriterTests
         writer.WriteInt64(long.MinValue);
         writer.WriteFloat64(-0.5);
         writer.WriteUuid(Uuid.MetadataTopic);
-        writer.WriteVarint(int.MinValue);
-        writer.WriteVarlong(long.MinValue);
         writer.WriteNullableString(null);
         writer.WriteCompactNullableString("żółw");
 
@@ -33,8 +31,6 @@ public sealed class WireWriterTests
         Assert.Equal(long.MinValue, reader.ReadInt64());
         Assert.Equal(-0.5, reader.ReadFloat64());
         Assert.Equal(Uuid.MetadataTopic, reader.ReadUuid());
-        Assert.Equal(int.MinValue, reader.ReadVarint());
-        Assert.Equal(long.MinValue, reader.ReadVarlong());
         Assert.Null(reader.ReadNullableString());
         Assert.Equal("żółw", reader.ReadCompactNullableString());
         reader.ExpectEnd();
