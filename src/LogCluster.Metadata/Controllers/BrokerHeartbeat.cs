@@ -81,14 +81,7 @@ internal sealed class BrokerHeartbeat(
     private void MoveLeadership()
     {
         if (!broker.IsInControlledShutdown)
-            _records.Add(
-                new BrokerRegistrationChangeRecord
-                {
-                    BrokerId = broker.Id.Value,
-                    BrokerEpoch = broker.Epoch,
-                    InControlledShutdown = 1,
-                }
-            );
+            _records.Add(broker.ChangeRecord(inControlledShutdown: 1));
         // The rest moves with the next heartbeat.
         new PartitionSweep(state.View, _records).RemoveFromIsrAndElect(broker.Id, state.Index.InSyncOf(broker.Id));
         if (_records.Count > 0 || !session.IsShuttingDown)
@@ -115,14 +108,7 @@ internal sealed class BrokerHeartbeat(
 
         var lost = state.Index.InSyncOf(broker.Id).Where(IsOffline).ToList();
         if (new PartitionSweep(state.View, _records).RemoveFromIsrAndElect(broker.Id, lost))
-            _records.Add(
-                new BrokerRegistrationChangeRecord
-                {
-                    BrokerId = broker.Id.Value,
-                    BrokerEpoch = broker.Epoch,
-                    LogDirs = online,
-                }
-            );
+            _records.Add(broker.ChangeRecord(online: online));
         return true;
     }
 
@@ -135,13 +121,6 @@ internal sealed class BrokerHeartbeat(
         if (state.Image.MetadataVersion < MetadataVersions.CordonedDirectories)
             return;
         if (request.CordonedLogDirs is { } cordoned && !cordoned.Order().SequenceEqual(broker.CordonedLogDirectories.Order()))
-            _records.Add(
-                new BrokerRegistrationChangeRecord
-                {
-                    BrokerId = broker.Id.Value,
-                    BrokerEpoch = broker.Epoch,
-                    CordonedLogDirs = [.. cordoned.Order()],
-                }
-            );
+            _records.Add(broker.ChangeRecord(cordoned: [.. cordoned.Order()]));
     }
 }

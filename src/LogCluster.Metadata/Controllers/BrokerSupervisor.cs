@@ -101,7 +101,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
         foreach (var session in sessions)
         {
             session.IsBeingFenced = false;
-            records.Add(FencingRecord(state.Image.Brokers[session.Broker], Fenced));
+            records.Add(state.Image.Brokers[session.Broker].ChangeRecord(Fenced));
         }
 
         return true;
@@ -116,7 +116,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
         var first = records.Count;
         if (!new PartitionSweep(state.View, records).ElectAfterUnfencing(broker.Id, state.Index.Leaderless))
             return false;
-        records.Insert(first, FencingRecord(broker, Unfenced));
+        records.Insert(first, broker.ChangeRecord(Unfenced));
         return true;
     }
 
@@ -150,12 +150,4 @@ internal sealed class BrokerSupervisor(ControllerState state)
 
     private bool IsUnfenced(BrokerSession session) =>
         state.Image.Brokers.TryGetValue(session.Broker, out var broker) && broker.Epoch == session.Epoch && !broker.IsFenced;
-
-    private static BrokerRegistrationChangeRecord FencingRecord(BrokerImage broker, sbyte change) =>
-        new()
-        {
-            BrokerId = broker.Id.Value,
-            BrokerEpoch = broker.Epoch,
-            Fenced = change,
-        };
 }

@@ -93,19 +93,10 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
 
     private void Set(ConfigResource resource, string key, string? value)
     {
-        _records.Add(Record(resource, key, value));
+        _records.Add(resource.ToRecord(key, value));
         if (EligibleLeaders.RecordAfterChange(image, resource, key) is { } follows)
             _records.Add(follows);
     }
-
-    private static ConfigRecord Record(ConfigResource resource, string key, string? value) =>
-        new()
-        {
-            ResourceType = resource.Type,
-            ResourceName = resource.Name,
-            Name = key,
-            Value = value,
-        };
 
     private Fault? FaultOf(ConfigResource resource, SortedDictionary<string, string> values)
     {

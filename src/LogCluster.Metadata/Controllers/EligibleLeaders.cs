@@ -26,11 +26,11 @@ internal static class EligibleLeaders
         if (levels.All(level => level.Name != ClusterView.EligibleLeaderReplicas || level.FeatureLevel == 0))
             yield break;
         if (!image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MinInSyncReplicas))
-            yield return Record(ConfigResource.AllBrokers, config.Text(MinInSyncReplicas));
+            yield return ConfigResource.AllBrokers.ToRecord(MinInSyncReplicas, config.Text(MinInSyncReplicas));
         foreach (var (resource, configs) in image.Configs)
         {
             if (resource.Type == ConfigResource.BrokerType && resource.Name.Length > 0 && configs.ContainsKey(MinInSyncReplicas))
-                yield return Record(resource, null);
+                yield return resource.ToRecord(MinInSyncReplicas, null);
         }
     }
 
@@ -62,13 +62,4 @@ internal static class EligibleLeaders
     }
 
     private static bool IsEnabled(MetadataImage image) => image.Features.GetValueOrDefault(ClusterView.EligibleLeaderReplicas) > 0;
-
-    private static ConfigRecord Record(ConfigResource resource, string? value) =>
-        new()
-        {
-            ResourceType = resource.Type,
-            ResourceName = resource.Name,
-            Name = MinInSyncReplicas,
-            Value = value,
-        };
 }

@@ -155,15 +155,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     {
         _records.Add(new TopicRecord { Name = topic.Name, TopicId = id });
         foreach (var (key, value) in OverridesOf(topic))
-            _records.Add(
-                new ConfigRecord
-                {
-                    ResourceType = ConfigResource.TopicType,
-                    ResourceName = topic.Name,
-                    Name = key,
-                    Value = value,
-                }
-            );
+            _records.Add(ConfigResource.Topic(topic.Name).ToRecord(key, value));
         _records.AddRange(partitions);
     }
 

@@ -32,6 +32,23 @@ public sealed record BrokerImage(
 
     /// <summary>True when the broker may lead partitions and join the ISR.</summary>
     public bool IsActive => !IsFenced && !IsInControlledShutdown;
+
+    /// <summary>A record that changes this registration. Each default leaves its field as it is.</summary>
+    internal BrokerRegistrationChangeRecord ChangeRecord(
+        sbyte fenced = 0,
+        sbyte inControlledShutdown = 0,
+        List<Uuid>? online = null,
+        List<Uuid>? cordoned = null
+    ) =>
+        new()
+        {
+            BrokerId = Id.Value,
+            BrokerEpoch = Epoch,
+            Fenced = fenced,
+            InControlledShutdown = inControlledShutdown,
+            LogDirs = online ?? [],
+            CordonedLogDirs = cordoned,
+        };
 }
 
 /// <summary>A registered controller (KIP-919). Immutable.</summary>

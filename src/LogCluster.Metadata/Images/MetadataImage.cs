@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
 
@@ -98,6 +99,16 @@ public readonly record struct ConfigResource(sbyte Type, string Name) : ICompara
 
     /// <summary>The default for every broker without a value of its own.</summary>
     public static ConfigResource AllBrokers { get; } = new(BrokerType, "");
+
+    /// <summary>The record that sets a key of this resource, or removes the key if the value is null.</summary>
+    public ConfigRecord ToRecord(string key, string? value) =>
+        new()
+        {
+            ResourceType = Type,
+            ResourceName = Name,
+            Name = key,
+            Value = value,
+        };
 
     /// <summary>The resource whose ACLs apply.</summary>
     public Resource Protected =>

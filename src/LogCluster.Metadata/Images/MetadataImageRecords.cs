@@ -31,13 +31,7 @@ public static class MetadataImageRecords
         foreach (var (resource, values) in image.Configs)
         {
             foreach (var (name, value) in values)
-                yield return new ConfigRecord
-                {
-                    ResourceType = resource.Type,
-                    ResourceName = resource.Name,
-                    Name = name,
-                    Value = value,
-                };
+                yield return resource.ToRecord(name, value);
         }
 
         // It does not matter which broker received the last block.
@@ -83,12 +77,7 @@ public static class MetadataImageRecords
     public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image)
     {
         var builder = new MetadataImageBuilder();
-        var fences = image.Brokers.Values.Select(broker => new BrokerRegistrationChangeRecord
-        {
-            BrokerId = broker.Id.Value,
-            BrokerEpoch = broker.Epoch,
-            Fenced = 1,
-        });
+        var fences = image.Brokers.Values.Select(broker => broker.ChangeRecord(fenced: 1));
         foreach (var record in Of(image).Concat(AfterMetadataLoss(image, replicasMin: 1)).Concat(fences))
             builder.Apply(record);
         return Of(builder.Build(image.NextOffset));
