@@ -332,29 +332,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
     {
-        var running = _shards
-            .Partitions.Select(index =>
-                _shards.RunAsync<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)>(
-                    index,
-                    (machine, _) => machine.List(request),
-                    error => (error, []),
-                    settings.CommitTimeout,
-                    mayWrite: false
-                )
-            )
-            .ToList();
-        var groups = new List<ListGroupsResponse.ListedGroup>();
-        foreach (var task in running)
-        {
-            var (error, found) = await task;
-            // The groups of a shard that has just moved are listed by its new node.
-            if (error is not ErrorCode.None and not ErrorCode.NotCoordinator)
-                return new ListGroupsResponse { ErrorCode = error };
-            groups.AddRange(found);
-        }
-
+        var (error, groups) = await _shards.ListAsync(machine => machine.List(request), settings.CommitTimeout);
         groups.Sort((left, right) => string.CompareOrdinal(left.GroupId, right.GroupId));
-        return new ListGroupsResponse { Groups = groups };
+        return new ListGroupsResponse { ErrorCode = error, Groups = groups };
     }
 
     /// <summary>A UUID of version 4 (RFC 9562), as Java's clients and brokers create it, from the node's own source of chance.</summary>

@@ -127,6 +127,25 @@ internal sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, F
         }
     }
 
+    /// <summary>Collects a list from every shard. If one shard is not ready, the result is its error.</summary>
+    public async Task<(ErrorCode Error, List<T> Items)> ListAsync<T>(Func<TMachine, Decision<(ErrorCode, List<T>)>> list, TimeSpan timeout)
+    {
+        var running = Partitions
+            .Select(index => RunAsync(index, (machine, _) => list(machine), error => (error, []), timeout, mayWrite: false))
+            .ToList();
+        var items = new List<T>();
+        foreach (var task in running)
+        {
+            var (error, found) = await task;
+            // The items of a shard that has just moved are listed by its new node.
+            if (error is not ErrorCode.None and not ErrorCode.NotCoordinator)
+                return (error, []);
+            items.AddRange(found);
+        }
+
+        return (ErrorCode.None, items);
+    }
+
     private ErrorCode NotLeading(int partition) =>
         context.IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;
 

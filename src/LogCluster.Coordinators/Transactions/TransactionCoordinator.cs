@@ -193,12 +193,8 @@ public sealed class TransactionCoordinator : ICoordinator
                         _settings.CommitTimeout,
                         mayWrite: false
                     )
-            )
-            .ToList();
-        var response = new DescribeTransactionsResponse();
-        foreach (var described in running)
-            response.TransactionStates.Add(await described);
-        return response;
+            );
+        return new DescribeTransactionsResponse { TransactionStates = await running.InOrderAsync() };
     }
 
     /// <summary>
@@ -216,31 +212,13 @@ public sealed class TransactionCoordinator : ICoordinator
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
         }
 
-        var running = _shards
-            .Partitions.Select(index =>
-                _shards.RunAsync<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)>(
-                    index,
-                    (machine, _) => machine.List(filter),
-                    error => (error, []),
-                    _settings.CommitTimeout,
-                    mayWrite: false
-                )
-            )
-            .ToList();
-        var response = new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates };
-        foreach (var task in running)
-        {
-            var (error, states) = await task;
-            // The ids of a shard that has just moved are listed by its new node.
-            if (error is not ErrorCode.None and not ErrorCode.NotCoordinator)
-                return new ListTransactionsResponse { ErrorCode = error };
-            response.TransactionStates.AddRange(states);
-        }
-
-        if (!await filter.TryApplyPatternAsync(response.TransactionStates, _patternLock))
+        var (error, states) = await _shards.ListAsync(machine => machine.List(filter), _settings.CommitTimeout);
+        if (error != ErrorCode.None)
+            return new ListTransactionsResponse { ErrorCode = error };
+        if (!await filter.TryApplyPatternAsync(states, _patternLock))
             return new ListTransactionsResponse { ErrorCode = ErrorCode.InvalidRegularExpression };
-        response.TransactionStates.Sort((left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
-        return response;
+        states.Sort((left, right) => string.CompareOrdinal(left.TransactionalId, right.TransactionalId));
+        return new ListTransactionsResponse { UnknownStateFilters = filter.UnknownStates, TransactionStates = states };
     }
 
     /// <summary>

@@ -10,19 +10,7 @@ internal static class Leaves
     {
         if (group.State == ClassicGroupState.Dead)
             return new LeaveGroupResponse { ErrorCode = ErrorCode.CoordinatorNotAvailable };
-        var response = new LeaveGroupResponse();
-        foreach (var member in request.Members)
-        {
-            response.Members.Add(
-                new LeaveGroupResponse.MemberResponse
-                {
-                    MemberId = member.MemberId,
-                    GroupInstanceId = member.GroupInstanceId,
-                    ErrorCode = Leave(group, member.MemberId, member.GroupInstanceId, decision),
-                }
-            );
-        }
-
+        var response = Respond(request, member => Leave(group, member.MemberId, member.GroupInstanceId, decision));
         if (response.Members.Find(member => member.ErrorCode == ErrorCode.None) is { } left)
         {
             if (group.State is ClassicGroupState.Stable or ClassicGroupState.CompletingRebalance)
@@ -38,14 +26,16 @@ internal static class Leaves
         return response;
     }
 
-    public static LeaveGroupResponse NoGroup(LeaveGroupRequest request) =>
+    public static LeaveGroupResponse NoGroup(LeaveGroupRequest request) => Respond(request, _ => ErrorCode.UnknownMemberId);
+
+    private static LeaveGroupResponse Respond(LeaveGroupRequest request, Func<LeaveGroupRequest.MemberIdentity, ErrorCode> errorOf) =>
         new()
         {
             Members = request.Members.ConvertAll(member => new LeaveGroupResponse.MemberResponse
             {
                 MemberId = member.MemberId,
                 GroupInstanceId = member.GroupInstanceId,
-                ErrorCode = ErrorCode.UnknownMemberId,
+                ErrorCode = errorOf(member),
             }),
         };
 
