@@ -73,7 +73,7 @@ public sealed class ConfigClient(Cluster cluster)
     }
 
     /// <summary>Asks for these keys of each resource, or for all keys if none is named.</summary>
-    private static DescribeConfigsRequest Request(IEnumerable<ResourceName> resources, string[] keys)
+    internal static DescribeConfigsRequest Request(IEnumerable<ResourceName> resources, string[] keys)
     {
         var request = new DescribeConfigsRequest();
         foreach (var (type, name) in resources)

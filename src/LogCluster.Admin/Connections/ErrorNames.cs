@@ -1,23 +1,12 @@
-using System.Text;
-
 namespace LogCluster.Admin.Connections;
 
 /// <summary>The names of error codes in Kafka's notation, and an explanation for the user.</summary>
 public static class ErrorNames
 {
     /// <summary>Returns Kafka's name of an error code, such as <c>UNKNOWN_TOPIC_OR_PARTITION</c>.</summary>
-    public static string Name(this ErrorCode code)
-    {
-        var name = new StringBuilder();
-        foreach (var letter in code.ToString())
-        {
-            if (char.IsUpper(letter) && name.Length > 0)
-                name.Append('_');
-            name.Append(char.ToUpperInvariant(letter));
-        }
-
-        return name.ToString();
-    }
+    public static string Name(this ErrorCode code) =>
+        string.Concat(code.ToString().Select((letter, at) => at > 0 && char.IsUpper(letter) ? $"_{letter}" : $"{letter}"))
+            .ToUpperInvariant();
 
     /// <summary>The authorizer refused. The broker's message then adds nothing, and Kafka's may repeat the whole request.</summary>
     public static bool IsDenial(this ErrorCode code) =>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Networking;
 using LogCluster.Protocol;
@@ -11,7 +12,6 @@ namespace LogCluster.Admin.Nodes;
 /// </summary>
 public sealed class ControllerProbe(Cluster cluster)
 {
-    private const sbyte BrokerResource = 4;
     private const sbyte ControllerEndpoints = 2;
     private const string BootstrapKey = "controller.quorum.bootstrap.servers";
     private const string VotersKey = "controller.quorum.voters";
@@ -68,20 +68,7 @@ public sealed class ControllerProbe(Cluster cluster)
     private async Task<List<PeerAddress>> AddressesAsync(BrokerInfo broker)
     {
         var connection = await cluster.ConnectAsync(broker.Id);
-        using var response = await connection.SendAsync(
-            new DescribeConfigsRequest
-            {
-                Resources =
-                [
-                    new()
-                    {
-                        ResourceType = BrokerResource,
-                        ResourceName = broker.Id.ToString(),
-                        ConfigurationKeys = [BootstrapKey, VotersKey],
-                    },
-                ],
-            }
-        );
+        using var response = await connection.SendAsync(ConfigClient.Request([ResourceName.Broker(broker.Id)], [BootstrapKey, VotersKey]));
         var addresses = new List<PeerAddress>();
         foreach (
             var entry in response

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using System.Text.Unicode;
 using LogCluster.Admin.Logs;
 using LogCluster.Records;
 
@@ -8,8 +9,6 @@ namespace LogCluster.Cli.Output;
 /// <summary>Writes a record as a JSON object, and reads it again.</summary>
 internal static class RecordJson
 {
-    private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
-
     public static void Write(Utf8JsonWriter json, ConsumedRecord record, BytesInJson bytes, Action<Utf8JsonWriter>? more = null)
     {
         json.WriteStartObject();
@@ -90,20 +89,8 @@ internal static class RecordJson
     }
 
     /// <summary>Valid UTF-8 without control characters other than tabs and line ends.</summary>
-    private static bool IsText(byte[] value)
-    {
-        if (value.AsSpan().IndexOfAnyInRange((byte)0, (byte)8) >= 0 || value.AsSpan().IndexOfAnyInRange((byte)14, (byte)31) >= 0)
-            return false;
-        try
-        {
-            Strict.GetCharCount(value);
-            return true;
-        }
-        catch (DecoderFallbackException)
-        {
-            return false;
-        }
-    }
+    private static bool IsText(ReadOnlySpan<byte> value) =>
+        !value.ContainsAnyInRange((byte)0, (byte)8) && !value.ContainsAnyInRange((byte)14, (byte)31) && Utf8.IsValid(value);
 }
 
 /// <summary>A record from the input of a command. Without a timestamp it gets the current time.</summary>

@@ -95,18 +95,8 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
     }
 
     /// <summary><c>logStartOffset</c> becomes <c>LOG START OFFSET</c>.</summary>
-    private static string Title(string column)
-    {
-        var title = new StringBuilder();
-        foreach (var letter in column)
-        {
-            if (char.IsUpper(letter))
-                title.Append(' ');
-            title.Append(char.ToUpperInvariant(letter));
-        }
-
-        return title.ToString();
-    }
+    private static string Title(string column) =>
+        string.Concat(column.Select(letter => char.IsUpper(letter) ? $" {letter}" : $"{letter}")).ToUpperInvariant();
 
     private readonly record struct Cell(string Text, int Width);
 }
