@@ -5,7 +5,6 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
-using LogCluster.Node.Transactions;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
