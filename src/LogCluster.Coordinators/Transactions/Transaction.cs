@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
-using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
 

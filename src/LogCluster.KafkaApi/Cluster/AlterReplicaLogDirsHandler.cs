@@ -34,13 +34,12 @@ public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, Partition
             from topic in directory.Topics
             from index in topic.Partitions.Distinct()
             let error = move(new TopicPartition(topic.Name, index), Path.TrimEndingDirectorySeparator(directory.Path))
-            group new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult
-            {
-                PartitionIndex = index,
-                ErrorCode = error,
-            } by topic.Name;
+            select (
+                topic.Name,
+                Result: new AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult { PartitionIndex = index, ErrorCode = error }
+            );
         var response = new AlterReplicaLogDirsResponse();
-        foreach (var topic in results)
+        foreach (var topic in results.GroupBy(one => one.Name, one => one.Result, StringComparer.Ordinal))
             response.Results.Add(new() { TopicName = topic.Key, Partitions = [.. topic] });
         return response;
     }
