@@ -1,6 +1,10 @@
 using System.Reflection.Metadata;
 using System.Reflection.PortableExecutable;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
+using LogCluster.Node.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
 
 namespace LogCluster.Broker.Tests.Protocols;
 
@@ -39,9 +43,8 @@ public sealed class GuardedMembersTests
     [Fact]
     public void The_guarded_types_exist()
     {
-        var types = Directory
-            .GetFiles(AppContext.BaseDirectory, "LogCluster.*.dll")
-            .SelectMany(file => System.Reflection.Assembly.LoadFrom(file).GetTypes(), (_, type) => type.Name);
+        Type[] ofProjects = [typeof(PartitionLog), typeof(Partition), typeof(RecordContext), typeof(ShareSessions)];
+        var types = ofProjects.SelectMany(known => known.Assembly.GetTypes(), (_, type) => type.Name);
         Assert.Empty(Harmless.Keys.Except(types));
     }
 
