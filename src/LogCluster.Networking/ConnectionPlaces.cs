@@ -30,7 +30,10 @@ internal sealed class ConnectionPlaces
         {
             // Everybody on this listener counts as a node (KIP-402).
             var isSpared = connection.Listener == limits.NodesListener && _reserved.Count < limits.ReservedMax / 2;
-            return isSpared && _reserved.Add(connection) ? null : $"{limits.ConnectionsMaxOrigin} is {limits.ConnectionsMax}";
+            if (!isSpared)
+                return $"{limits.ConnectionsMaxOrigin} is {limits.ConnectionsMax}";
+            _reserved.Add(connection);
+            return null;
         }
 
         _ordinary.Add(connection);

@@ -56,7 +56,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
         foreach (var (group, taken) in groups.Zip(await TakeAsync(groups)))
         {
             var known = notes[group.Group];
-            var sample = taken with { IsHeld = known is { IsPaused: true }, ExpectedDelayMs = known?.ExpectedDelayMs ?? 0 };
+            var sample = taken with { IsHeld = known is { IsHoldEffective: true }, ExpectedDelayMs = known?.ExpectedDelayMs ?? 0 };
             var before = _groups.GetValueOrDefault(group.Group)?.WithJoinsOf(sample)
                 ?? new(known?.WindowMs ?? (long)window.TotalMilliseconds);
             var memory = before.After(sample);

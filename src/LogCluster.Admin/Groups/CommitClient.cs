@@ -117,7 +117,7 @@ public sealed class CommitClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Commits as a member of a generation. Without a member id, the coordinator rejects the commit while the group has members.
+    /// Commits as a member of a generation. Without a member id, the coordinator takes it only from an empty or a held group.
     /// </summary>
     public async Task<ErrorCode> TryCommitAsync(
         string group,

@@ -68,7 +68,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         using var notice = cluster.Waits.Begin(() => $"the members of {group} to revoke their partitions");
         for (
             var delay = new RetryDelay(cluster.Time, cluster.Timeout);
-            await notes.FetchAsync(group) is not { IsPaused: true };
+            await notes.FetchAsync(group) is not { IsHoldEffective: true };
             await delay.WaitAsync()
         )
         {

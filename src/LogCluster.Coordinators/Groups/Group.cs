@@ -39,7 +39,7 @@ internal abstract class Group(string id)
         && bool.Parse(text);
 
     /// <summary>The hold has taken effect, so the offsets may change as if there were no members.</summary>
-    public bool IsPaused(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));
+    public bool IsHoldEffective(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));
 
     protected abstract bool HasRevokedAll(GroupDecisionBuilder decision);
 
@@ -78,37 +78,13 @@ internal abstract class Group(string id)
     }
 }
 
-/// <summary>The sender and the partitions of an OffsetCommit or a TxnOffsetCommit.</summary>
-/// <param name="Epoch">The generation or member epoch; negative for a client that is not a member.</param>
-/// <param name="KnowsMemberEpochs">The version of the request has the error codes of KIP-848.</param>
-internal sealed record CommitAttempt(
-    string MemberId,
-    string? InstanceId,
-    int Epoch,
-    bool IsTransactional,
-    bool KnowsMemberEpochs,
-    IEnumerable<(string Topic, TopicIdPartition Id)> Partitions
-)
-{
-    public bool IsAnonymous => Epoch < 0 && MemberId.Length == 0 && InstanceId is null;
-
-    /// <summary>A client that is not a member may commit for a group that does not exist, which creates it.</summary>
-    public ErrorCode Validate(Group? group, GroupDecisionBuilder decision)
-    {
-        var error = group?.ValidateCommit(this, decision.Settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);
-        if (error == ErrorCode.UnknownMemberId && IsAnonymous && group!.IsPaused(decision))
-            return ErrorCode.None;
-        return !KnowsMemberEpochs && error is ErrorCode.GroupIdNotFound or ErrorCode.StaleMemberEpoch ? ErrorCode.IllegalGeneration : error;
-    }
-}
-
 /// <summary>A group of any kind, for metrics and reports. Immutable. Type and state have the names that ListGroups returns.</summary>
 public sealed record GroupSummary(string Type, string State, IReadOnlyList<MemberSummary> Members)
 {
     public bool IsHeld { get; init; }
 
-    /// <inheritdoc cref="Group.IsPaused"/>
-    public bool IsPaused { get; init; }
+    /// <inheritdoc cref="Group.IsHoldEffective"/>
+    public bool IsHoldEffective { get; init; }
 
     public long ExpectedDelayMs { get; init; }
 

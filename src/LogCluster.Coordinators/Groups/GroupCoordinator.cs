@@ -276,7 +276,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <summary>The last resets and deletions, oldest first, also of a deleted group. Null if this node cannot serve it now.</summary>
     public Task<List<OffsetChangeValue>?> ChangesOfAsync(string groupId) =>
-        RunAsync<List<OffsetChangeValue>?>(groupId, (_, decision) => decision.Table.Journal.Of(groupId), _ => null);
+        RunAsync<List<OffsetChangeValue>?>(groupId, (_, decision) => decision.Table.Resets.Of(groupId), _ => null);
 
     /// <summary>
     /// Describes each group, in the order of the request. A repeated group is described once: its name takes a few bytes of the request,
@@ -357,8 +357,5 @@ public readonly record struct ClientIdentity(string ClientId, string Host);
 /// <param name="Audit">Logs a change in its name, such as "created group/billing". From any thread.</param>
 public sealed record Requester(Caller Caller, string ClientId, Action<string> Audit)
 {
-    /// <summary>True for logctl, Kafka's admin client and rpk, which their client ids reveal.</summary>
-    public bool IsTool => ClientId is "logctl" or "rpk" || ClientId.StartsWith("adminclient-", StringComparison.Ordinal);
-
     public override string ToString() => $"{Excerpt.Of($"{Caller.Principal}")} at {Caller.Host} ({Excerpt.Of(ClientId)})";
 }

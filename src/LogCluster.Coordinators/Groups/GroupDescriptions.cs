@@ -75,7 +75,7 @@ internal static class GroupDescriptions
         new(group.Type, group.StateName, [.. group.Summarize(decision.Image)])
         {
             IsHeld = group.IsHeldIn(decision.Image),
-            IsPaused = group.IsPaused(decision),
+            IsHoldEffective = group.IsHoldEffective(decision),
             ExpectedDelayMs = decision.ConfigOf(group.Id).Long(GroupSample.ExpectedDelayKey),
             Offsets = decision
                 .Table.Find(group.Id)!

@@ -70,11 +70,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             () => 0,
             later =>
                 GroupSweep.Start(
-                    [.. _table.All.Select(entry => entry.Id).Union(_table.Journal.GroupIds, StringComparer.Ordinal)],
+                    [.. _table.All.Select(entry => entry.Id).Union(_table.Resets.GroupIds, StringComparer.Ordinal)],
                     later,
                     (groupId, step) =>
                     {
-                        _table.Journal.Expire(groupId, step);
+                        _table.Resets.Expire(groupId, step);
                         if (_table.Find(groupId) is { } entry)
                             OffsetExpiry.Sweep(entry, _table.Pending, step);
                     },

@@ -19,7 +19,7 @@ internal sealed class GroupTable
 
     public PendingOffsets Pending { get; } = new();
 
-    public OffsetJournal Journal { get; } = new();
+    public ResetHistory Resets { get; } = new();
 
     /// <summary>The groups, in the order of their ids.</summary>
     public IEnumerable<GroupEntry> All => _groups.Values;
@@ -43,7 +43,7 @@ internal sealed class GroupTable
     {
         _groups.Clear();
         Pending.Clear();
-        Journal.Clear();
+        Resets.Clear();
         RemovalEndOffset = 0;
     }
 
@@ -74,7 +74,7 @@ internal sealed class GroupTable
                 ApplyOffset(new OffsetKey(offset.Group, offset.Topic, offset.Partition), Upgrade((LegacyOffsetCommitValue?)value), record);
                 break;
             case OffsetChangeKey change:
-                Journal.Apply(change, (OffsetChangeValue?)value);
+                Resets.Apply(change, (OffsetChangeValue?)value);
                 break;
             case GroupMetadataKey group:
                 ApplyGroup(group.Group, (GroupMetadataValue?)value, record);

@@ -123,7 +123,9 @@ internal sealed class Dispatcher
         return true;
     }
 
-    /// <summary>Reads the headers. Null if a bad one, which only a leader of Kafka lets into the log, has made a dead letter.</summary>
+    /// <summary>
+    /// Reads the headers. Returns null if an invalid one made the record a dead letter; only Apache Kafka appends such records.
+    /// </summary>
     private ExchangeAction? ActionOf(ExchangeMessage message, long appendedMs)
     {
         try

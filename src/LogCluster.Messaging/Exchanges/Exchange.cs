@@ -15,7 +15,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// <code>
 /// 1. read       new records of the log go to the Dispatcher
 /// 2. fire       due messages leave the schedule, but only up to the time of the last record read: an unread one may cancel them
-/// 3. ship       the Shipper of each Outbox takes a step: it removes the messages that have arrived, and plans the next shipment
+/// 3. plan       the Shipper of each Outbox takes a step: it removes the messages that have arrived, and plans the next shipment
 /// 4. commit     the read position, the trees and the planned shipments are stored together
 /// </code>
 /// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an

@@ -30,7 +30,8 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>The counts of the exchange for metrics. They are at most a tick old, and list no messages.</summary>
     public ExchangeReport LastReport => _lastReport;
 
-    private InstructionReader Instructions => InstructionReader.Of(partition.Settings) ?? throw new IOException("it is no exchange");
+    private InstructionReader Instructions =>
+        InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
 
     private bool IsLeading => !_wakes.IsClosed && partition.Producing.CanAppendAs(epoch);
 
@@ -78,7 +79,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private async Task LeadAsync()
     {
         // The former leader may have acknowledged a cancellation that is still above this leader's high watermark.
-        await WaitForCommitAsync(partition.Log.LogEndOffset);
+        await WaitForHighWatermarkAsync(partition.Log.LogEndOffset);
         if (!IsLeading)
             return;
         var exchange = await InTurnAsync(Load);
@@ -95,8 +96,12 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 if (highWatermark > exchange.Store.Address || !services.Rules.WaitsForCommit)
                 {
                     exchange.OnReplicated();
-                    if (partition.Producing.HasEnoughInSync && IsTime(ref cleanedAt, cleanInterval))
+                    if (partition.Producing.HasEnoughInSync && services.Time.GetElapsedTime(cleanedAt) >= cleanInterval)
+                    {
+                        cleanedAt = services.Time.GetTimestamp();
                         exchange.DeleteOldRecords();
+                    }
+
                     if (partition.Producing.HasEnoughInSync)
                         idle = exchange.RunTurn(Instructions)
                             ? TimeSpan.Zero
@@ -152,7 +157,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         _lastReport = report;
     }
 
-    private async Task WaitForCommitAsync(long offset)
+    private async Task WaitForHighWatermarkAsync(long offset)
     {
         while (IsLeading && partition.HighWatermark.Current < offset)
             await WaitAsync(_wakes.Current, offset - 1, Tick);

@@ -55,7 +55,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         all.Steps.Watch(_shipper.ShipAllAsync());
     }
 
-    public Task<bool> CommitAsync(Action step) => all.Steps.CommitAsync(step);
+    public Task<bool> RunAndReplicateAsync(Action step) => all.Steps.RunAndReplicateAsync(step);
 
     public Shipment? Resume()
     {

@@ -25,7 +25,7 @@ internal sealed class TurnSteps(TimeProvider time, Action wake)
     public void Watch(Task work) => work.OnFailure(failure => Post(() => ExceptionDispatchInfo.Throw(failure)));
 
     /// <summary>Completes when the turn that ran the step is replicated. False if the exchange was closed first.</summary>
-    public async Task<bool> CommitAsync(Action step) =>
+    public async Task<bool> RunAndReplicateAsync(Action step) =>
         await _committed.WaitForAsync(Post(step), Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
 
     /// <summary>Returns the number of the step.</summary>

@@ -35,14 +35,14 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public async Task RunAsync()
     {
         var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
-        for (var seen = 0L; await queue.Deaths.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
+        for (var seen = 0L; await queue.DeadLettersPending.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
         {
-            seen = queue.Deaths.Current;
+            seen = queue.DeadLettersPending.Current;
             await shipper.ShipAllAsync();
         }
     }
 
-    public async Task<bool> CommitAsync(Action step)
+    public async Task<bool> RunAndReplicateAsync(Action step)
     {
         await CreateMissingTopicAsync();
         step();

@@ -56,7 +56,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public QueueNotes.StoredShipment? InFlight { get; private set; }
 
     /// <summary>Advances as long as there are dead letters to ship.</summary>
-    public OffsetMonitor Deaths { get; } = new(services.Time);
+    public OffsetMonitor DeadLettersPending { get; } = new(services.Time);
 
     public Partition Source => partition;
 
@@ -78,7 +78,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             var wakes = _wakes.Current;
             var change = Use(NextChange);
             if (Use(window => window.Archiving.Count > 0 || InFlight is not null))
-                Deaths.Advance(Deaths.Current + 1);
+                DeadLettersPending.Advance(DeadLettersPending.Current + 1);
             if (change is not null)
                 error = await WriteAsync(change);
             else
@@ -93,7 +93,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         _stored.Close();
         _wakes.Close();
         Offers.Close();
-        Deaths.Close();
+        DeadLettersPending.Close();
     }
 
     /// <summary>Waits for a time, or until the share partition closes.</summary>

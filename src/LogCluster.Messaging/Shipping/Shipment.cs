@@ -19,14 +19,14 @@ public sealed record OutgoingBatch(
 
 /// <summary>
 /// Has records for a <see cref="Shipper"/>, and stores their shipment: an outbox of an exchange, or the dead records of a queue. The
-/// shipper uses the members below <see cref="CommitAsync"/> only inside a step.
+/// shipper uses the members below <see cref="RunAndReplicateAsync"/> only inside a step.
 /// </summary>
 internal interface IShipmentSource
 {
     bool IsClosed { get; }
 
     /// <summary>Runs a step, and completes when every later leader will know its changes. False if the source has closed first.</summary>
-    Task<bool> CommitAsync(Action step);
+    Task<bool> RunAndReplicateAsync(Action step);
 
     /// <summary>The topic that the records should go to now.</summary>
     string Topic { get; }

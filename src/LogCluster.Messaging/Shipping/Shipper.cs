@@ -47,7 +47,7 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
             if (_sequences is not { } sequences)
                 continue;
             TimeSpan? pause = null;
-            var isCommitted = await source.CommitAsync(() => pause = Step(results, sequences));
+            var isCommitted = await source.RunAndReplicateAsync(() => pause = Step(results, sequences));
             if (!isCommitted || pause is null)
                 return;
             await Task.Delay(pause.Value, time);

@@ -71,7 +71,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             NowMs = verdict?.Sample.AtMs ?? NowMs,
             WindowMs = windowMs,
             IsHeld = summary is { IsHeld: true },
-            IsPaused = summary is { IsPaused: true },
+            IsHoldEffective = summary is { IsHoldEffective: true },
             ExpectedDelayMs = summary?.ExpectedDelayMs ?? 0,
             Lags = _lags.Of(groupId, isVisible),
             Verdict = verdict?.ToNote() ?? new(),

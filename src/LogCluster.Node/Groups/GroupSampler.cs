@@ -120,7 +120,7 @@ public sealed class GroupSampler(
             return new(Id, nowMs, [.. members], Partitions.ConvertAll(SampleOf))
             {
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
-                IsHeld = Summary.IsPaused,
+                IsHeld = Summary.IsHoldEffective,
                 ExpectedDelayMs = Summary.ExpectedDelayMs,
             };
 

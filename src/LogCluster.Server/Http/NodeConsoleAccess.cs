@@ -7,6 +7,7 @@ using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
+using LogCluster.Rules;
 using LogCluster.Security.Sasl;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.Extensions.Logging;
@@ -93,7 +94,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         new(
             _network,
             TimeProvider.System,
-            "console",
+            ToolClientIds.Console,
             [_node.Authentication.ReachableAddressOf(listener.Name, listener.Address)],
             CallTimeout
         )

@@ -4,7 +4,7 @@ using LogCluster.Admin.Positions;
 namespace LogCluster.WebConsole.Api;
 
 /// <summary>The plan of an operation as the pages show it, before the user confirms it.</summary>
-/// <param name="IsReady">False while the operation would fail or do nothing.</param>
+/// <param name="IsReady">False while members block a change of offsets, or a trim or a redrive has nothing to do.</param>
 /// <param name="Moves">The offsets that would move; empty for operations that move none.</param>
 /// <param name="DeadLetters">The dead letters that a redrive would send.</param>
 /// <param name="TimeMs">The time of the change that an undo would take back.</param>

@@ -93,7 +93,7 @@ public sealed class ShipperTests
         public string? WaitReason => null;
 
         /// <summary>A leader may fail before or after its commit is replicated.</summary>
-        public Task<bool> CommitAsync(Action step)
+        public Task<bool> RunAndReplicateAsync(Action step)
         {
             step();
             IsClosed = random.Next(8) == 0;

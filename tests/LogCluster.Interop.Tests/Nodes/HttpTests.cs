@@ -47,6 +47,27 @@ public sealed class HttpTests
         }
     }
 
+    /// <summary>A commit that only moves forwards counts as a reset only by its client id.</summary>
+    [Fact]
+    public async Task The_console_of_a_node_can_undo_its_reset_forwards()
+    {
+        var port = Ports.Free();
+        await using var broker = await BrokerProcess.StartAsync($"logcluster.console.listener=127.0.0.1:{port}");
+        await Wait.UntilAsync(() => broker.Lines.Any(line => line.Contains("The console listens", StringComparison.Ordinal)));
+        await new Tool("kcat", "-b", broker.Bootstrap, "-P", "-t", "t").RunAsync(write: async input =>
+            await input.WriteAsync("a\nb\nc\n"u8.ToArray())
+        );
+        using var browser = new HttpClient { BaseAddress = new($"http://127.0.0.1:{port}/api/group/") };
+        browser.DefaultRequestHeaders.Add("X-Requested-With", "test");
+        foreach (var offset in new[] { 2, 0, 3 })
+        {
+            var moves = $$"""{"moves":[{"topic":"t","partition":0,"from":null,"to":{{offset}}}]}""";
+            (await browser.PostAsync("reset?name=g", new StringContent(moves, null, "application/json"))).EnsureSuccessStatusCode();
+        }
+
+        Assert.Contains("\"from\":3,\"to\":0", await browser.GetStringAsync("undo?name=g"), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Silent_connections_do_not_fail_a_probe()
     {

@@ -213,7 +213,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
             else
                 Add(member);
             // The order decides who leads next. A static member that has returned keeps the place of its predecessor.
-            if (_members.GetAt(index).Key != member.Id && _members.Remove(member.Id, out var moved))
+            if (_members.GetAt(index).Key == member.Id)
+                continue;
+            if (_members.Remove(member.Id, out var moved))
                 _members.Insert(index, member.Id, moved);
         }
 

@@ -1,12 +1,13 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Decides OffsetCommit. A member commits in its generation. A non-member may commit offsets only while the group is empty, and creates the
-/// group if needed. The caller has resolved both name and id of every topic.
+/// Decides OffsetCommit. A member commits in its generation. A non-member may commit offsets while the group is empty or its hold has
+/// taken effect, and creates the group if needed. The caller has resolved both name and id of every topic.
 /// </summary>
 internal static class OffsetCommits
 {
@@ -34,20 +35,21 @@ internal static class OffsetCommits
         if (entry?.Group is not { } group)
             decision.Requester?.Audit($"created group/{request.GroupId}");
         else if (commit.IsAnonymous)
-            NoteReset(group, entry.Offsets, request, decision);
+            RecordIfReset(group, entry.Offsets, request, decision);
         return Respond(request, (topic, partition) => Commit(request, topic, partition, decision));
     }
 
     /// <summary>
+    /// Records a non-member's commit as a reset if a tool sent it, it moves backwards, or the group has had members since the last commit.
     /// Consumers that assign partitions themselves send the same request, but only move forwards, in a group without members.
     /// </summary>
-    private static void NoteReset(Group group, OffsetTable offsets, OffsetCommitRequest request, GroupDecisionBuilder decision)
+    private static void RecordIfReset(Group group, OffsetTable offsets, OffsetCommitRequest request, GroupDecisionBuilder decision)
     {
         var moves = (
             from topic in request.Topics
             from partition in topic.Partitions
             where !(partition.CommittedMetadata?.Length > decision.Settings.OffsetMetadataLengthMax)
-            let move = OffsetJournal.MoveOf(
+            let move = ResetHistory.MoveOf(
                 topic.Name,
                 partition.PartitionIndex,
                 offsets.Find(topic.Name, partition.PartitionIndex),
@@ -59,10 +61,10 @@ internal static class OffsetCommits
         if (
             moves.Count == 0
             || decision.Requester is not { } requester
-            || !(requester.IsTool || moves.Exists(move => move.To < move.From || HadMembersSince(move)))
+            || !(ToolClientIds.Contains(requester.ClientId) || moves.Exists(move => move.To < move.From || HadMembersSince(move)))
         )
             return;
-        decision.Table.Journal.Write(group.Id, moves, decision);
+        decision.Table.Resets.Write(group.Id, moves, decision);
         requester.Audit(
             $"reset the offsets of group/{group.Id}: "
                 + $"{Excerpt.OfNames(moves.ConvertAll(move => $"{move.Topic}-{move.Partition} from {move.From} to {move.To}"))}"

@@ -19,13 +19,13 @@ internal static class OffsetDeletions
             return new OffsetDeleteResponse { ErrorCode = ErrorCode.GroupIdNotFound };
         if (group.ValidateOffsetDeletion() is var error and not ErrorCode.None)
             return new OffsetDeleteResponse { ErrorCode = error };
-        var (response, isPaused) = (new OffsetDeleteResponse(), group.IsPaused(decision));
+        var (response, isHoldEffective) = (new OffsetDeleteResponse(), group.IsHoldEffective(decision));
         foreach (var topic in request.Topics)
         {
             var partitions = topic.Partitions.ConvertAll(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
             {
                 PartitionIndex = partition.PartitionIndex,
-                ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isPaused)
+                ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isHoldEffective)
                     ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
                     : ErrorCode.GroupSubscribedToTopic,
             });
@@ -36,8 +36,8 @@ internal static class OffsetDeletions
             from topic in response.Topics
             from partition in topic.Partitions
             where partition.ErrorCode == ErrorCode.None
-            select OffsetJournal.MoveOf(topic.Name, partition.PartitionIndex, entry.Offsets.Find(topic.Name, partition.PartitionIndex), -1);
-        decision.Table.Journal.Write(entry.Id, moves, decision);
+            select ResetHistory.MoveOf(topic.Name, partition.PartitionIndex, entry.Offsets.Find(topic.Name, partition.PartitionIndex), -1);
+        decision.Table.Resets.Write(entry.Id, moves, decision);
         return response;
     }
 
@@ -50,10 +50,10 @@ internal static class OffsetDeletions
         foreach (var (topic, partition, offset) in entry.Offsets.All.TakeWhile(_ => !decision.IsFull))
         {
             decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
-            moves.Add(OffsetJournal.MoveOf(topic, partition, offset, -1));
+            moves.Add(ResetHistory.MoveOf(topic, partition, offset, -1));
         }
 
-        decision.Table.Journal.Write(entry.Id, moves, decision);
+        decision.Table.Resets.Write(entry.Id, moves, decision);
         if (moves.Count < entry.Offsets.All.Count())
             return false;
 

@@ -89,7 +89,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             groupId,
             (_, decision) =>
             {
-                decision.Table.Journal.Write(groupId, moves, decision, isQueue: true);
+                decision.Table.Resets.Write(groupId, moves, decision, isQueue: true);
                 decision.Apply();
                 return ErrorCode.None;
             },
@@ -110,7 +110,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
                 found ??= ShareHeartbeats.Create(groupId, decision);
             if (found is not ShareGroup group)
                 return (GroupDescriptions.NotOfType(groupId, found, ShareGroup.TypeName), null);
-            if (!group.IsEmpty && !(creates && group.IsPaused(decision)))
+            if (!group.IsEmpty && !(creates && group.IsHoldEffective(decision)))
                 return (new(ErrorCode.NonEmptyGroup, "The group is not empty."), null);
             return group.Changes.IsBusy(decision) ? (FaultOf(ErrorCode.CoordinatorLoadInProgress), null) : (null, begin(group, decision));
         }

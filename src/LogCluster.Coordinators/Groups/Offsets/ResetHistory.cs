@@ -6,7 +6,7 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// The last resets and deletions of each group. Each has a record with a key of its own, so it outlives compaction and the group itself
 /// (decision 0019).
 /// </summary>
-internal sealed class OffsetJournal
+internal sealed class ResetHistory
 {
     private const int ChangesPerGroupMax = 10;
 
