@@ -196,4 +196,25 @@ public sealed class PartitionLogTests
         );
         Assert.Equal(epochs, loaded.LeaderEpochs.Entries);
     }
+
+    /// <summary>Compaction has removed all of epoch 0, so a follower must not keep anything of it.</summary>
+    [Theory]
+    [InlineData(16)]
+    [InlineData(20)]
+    public void An_epoch_behind_a_gap_at_the_start_of_the_log_begins_with_the_gap(long advancedTo)
+    {
+        var test = new TestLog();
+        Assert.True(test.Log.AppendAsFollower(TestBatch.Of(3, baseOffset: 19, leaderEpoch: 1), test.NowMs).Succeeded);
+        test.Log.Flush(test.NowMs);
+        Storage.Checkpoints.LeaderEpochCheckpoint.Write(test.Disk, TestLog.Directory, [new(new(1), advancedTo)]);
+
+        using var loaded = PartitionLog.Open(
+            test.Disk,
+            TestLog.Directory,
+            test.Log.Partition,
+            test.Log.Config,
+            new() { RecoveryPoint = 22 }
+        );
+        Assert.Equal(0, loaded.LeaderEpochs.EndOffsetFor(new(0), loaded.LogEndOffset).Offset);
+    }
 }

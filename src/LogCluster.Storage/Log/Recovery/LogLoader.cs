@@ -69,7 +69,7 @@ internal sealed class LogLoader
         if (_epochsLost && logEndOffset > segments[0].BaseOffset)
             RebuildEpochs(segments);
         else if (!_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && oldest.StartOffset > logStartOffset)
-            RestoreFirstEpochs(segments, oldest);
+            RestoreFirstEpochs(segments, oldest, logStartOffset);
         _epochs.TrimTo(logStartOffset, logEndOffset);
         // A crash may bring back snapshots that were deleted together with truncated records.
         _snapshots.DeleteAbove(_recoveredFrom is null ? logEndOffset : segments[^1].BaseOffset);
@@ -359,10 +359,10 @@ internal sealed class LogLoader
     /// The stored entries stay, because the batches of a compacted log no longer show where an epoch began. For the same reason an epoch
     /// that follows a gap starts at the beginning of the gap: a later start would let a follower keep records that were never committed.
     /// </summary>
-    private void RestoreFirstEpochs(List<LogSegment> segments, EpochStart oldest)
+    private void RestoreFirstEpochs(List<LogSegment> segments, EpochStart oldest, long logStartOffset)
     {
         var found = new List<EpochStart>();
-        long? endOffset = null;
+        var endOffset = Math.Min(segments[0].BaseOffset, logStartOffset);
         Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
         foreach (var segment in segments.TakeWhile(segment => segment.BaseOffset < oldest.StartOffset))
         {
@@ -373,15 +373,13 @@ internal sealed class LogLoader
                 if (epoch == LeaderEpoch.None || epoch > oldest.Epoch)
                     return;
                 if (found.Count == 0 || epoch > found[^1].Epoch)
-                    found.Add(new(epoch, endOffset ?? walker.Current.BaseOffset));
+                    found.Add(new(epoch, endOffset));
                 endOffset = walker.Current.NextOffset;
             }
         }
 
-        if (endOffset is not { } end)
-            return;
-        if (found[^1].Epoch < oldest.Epoch)
-            found.Add(oldest with { StartOffset = Math.Min(end, oldest.StartOffset) });
+        if (found.Count == 0 || found[^1].Epoch < oldest.Epoch)
+            found.Add(oldest with { StartOffset = Math.Min(endOffset, oldest.StartOffset) });
         _epochs.ReplaceOldest(found);
     }
 
