@@ -47,6 +47,16 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         return [.. groups.OfType<GroupDescription>()];
     }
 
+    /// <summary>
+    /// Describes the groups that it can, and counts the others: the caller may not see them, or they have no coordinator.
+    /// </summary>
+    public async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync()
+    {
+        var names = (await ListAsync()).Select(group => group.Group).ToList();
+        var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
+        return ([.. names.Select(found.GetValueOrDefault).OfType<GroupDescription>()], names.Count - found.Count);
+    }
+
     private async Task<Dictionary<string, GroupDescription>> DescribeBatchAsync(BrokerConnection coordinator, List<string> names) =>
         (await DescribeOnAsync(coordinator, names)).Found;
 

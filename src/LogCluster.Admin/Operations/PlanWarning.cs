@@ -24,6 +24,9 @@ public abstract record PlanWarning
 
     public sealed record OffsetsLost(string Group) : PlanWarning;
 
+    /// <summary>So many groups could not be described, and may lose offsets too.</summary>
+    public sealed record GroupsUnchecked(int Count) : PlanWarning;
+
     public sealed record ExchangeAffected(string Exchange) : PlanWarning;
 
     /// <param name="ExpiringCount">The number of records that a new retention time has passed already; null for other settings.</param>

@@ -14,7 +14,7 @@ public sealed class TopicDeletion(AdminClient admin)
         var names = topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
         var extents = await TopicSurvey.RunAsync(admin, topics, withSizes: false);
         var counts = extents.SelectMany(topic => topic.Partitions, (_, partition) => partition.Records).ToList();
-        var groups = await admin.Groups.FindManyAsync([.. (await admin.Groups.ListAsync()).Select(group => group.Group)]);
+        var (groups, omittedCount) = await admin.Groups.DescribeVisibleAsync();
         var readers = groups.Zip(await admin.Commits.OfAsync(groups)).Where(group => group.Second.Keys.Any(id => names.Contains(id.Topic)));
         var exchanges = (await new ExchangeClient(admin).FindAsync()).Where(exchange =>
             names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
@@ -27,6 +27,7 @@ public sealed class TopicDeletion(AdminClient admin)
                 new PlanWarning.RecordsDeleted(counts.Sum() ?? 0, counts.Count, IsPartial: counts.Contains(null)),
                 .. topics.Where(topic => topic.IsInternal).Select(topic => new PlanWarning.InternalTopicDeleted(topic.Name)),
                 .. readers.Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
+                .. omittedCount > 0 ? new PlanWarning[] { new PlanWarning.GroupsUnchecked(omittedCount) } : [],
                 .. exchanges.Select(exchange => new PlanWarning.ExchangeAffected(exchange.Topic.Name)),
             ],
         };

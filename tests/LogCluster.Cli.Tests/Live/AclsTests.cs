@@ -50,6 +50,10 @@ public sealed class AclsTests
         Assert.Equal(HttpStatusCode.Forbidden, (await http.GetAsync("/log")).StatusCode);
 
         (await logctl.RunAsync("acls add alice read group/payroll")).Succeeded();
+        // The cluster still lists that group, which must not fail the plan of a deletion.
+        await logctl.LinesAsync("topics create spare");
+        var plan = (await logctl.RunAsync("topics delete spare")).Succeeded();
+        Assert.Contains("1 group could not be checked", plan.Errors, StringComparison.Ordinal);
         (await logctl.RunAsync("acls add alice all cluster")).Succeeded();
         (await logctl.RunAsync("acls list")).Failed(1, "do not allow your user");
         (await logctl.RunAsync("quorum describe")).Failed(1, "do not allow your user");
