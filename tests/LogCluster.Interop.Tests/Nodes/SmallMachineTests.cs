@@ -8,8 +8,10 @@ public sealed class SmallMachineTests
 {
     private const int Topics = 1_100;
 
-    /// <summary>The heap limit that .NET chooses in a container with 512 MB.</summary>
-    private const string HeapOfSmallContainer = "DOTNET_GCHeapHardLimit=0x18000000";
+    /// <summary>
+    /// The heap limit that .NET chooses in a container with 512 MB, in hexadecimal. The native program ignores it after 0x.
+    /// </summary>
+    private const string HeapOfSmallContainer = "DOTNET_GCHeapHardLimit=18000000";
 
     [Theory]
     [InlineData("1024:")]
