@@ -16,12 +16,26 @@ public sealed class NotesClient(Cluster cluster)
         return notes;
     }
 
-    /// <summary>The notes with their verdicts, in the order of the groups. It sends one request to each coordinator.</summary>
+    /// <summary>
+    /// Returns the notes with their verdicts, in the order of the groups. A coordinator judges only some thousand partitions for a request,
+    /// so this asks for the others as long as verdicts come.
+    /// </summary>
     public async Task<List<GroupNotes?>> WithVerdictsAsync(IReadOnlyList<GroupDescription> groups)
     {
-        var found = await cluster.Coordinators.TryForEachAsync(groups.Select(group => group.Group), (coordinator, names) =>
-            AskAsync(coordinator, names, withVerdicts: true)
-        );
+        var found = new Dictionary<string, (ErrorCode Error, GroupNotes? Notes)>(StringComparer.Ordinal);
+        var unjudged = groups.Select(group => group.Group).ToList();
+        while (unjudged.Count > 0)
+        {
+            var results = await cluster.Coordinators.TryForEachAsync(unjudged, (coordinator, names) =>
+                AskAsync(coordinator, names, withVerdicts: true)
+            );
+            foreach (var (group, result) in results)
+                found[group] = result;
+            var judgedCount = unjudged.RemoveAll(group => found.GetValueOrDefault(group).Notes is { Verdict.Condition.Length: > 0 });
+            if (judgedCount == 0)
+                break;
+        }
+
         var notes = new List<GroupNotes?>();
         foreach (var group in groups)
         {

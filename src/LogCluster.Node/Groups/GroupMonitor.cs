@@ -12,6 +12,9 @@ namespace LogCluster.Node.Groups;
 /// </summary>
 public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int verdictsMax, TimeProvider time)
 {
+    /// <summary>A request gets no further verdicts beyond so many partitions, which take about 5 MB. Its client asks again.</summary>
+    private const int JudgedPartitionsMax = 5_000;
+
     private static int GroupsPerStep => Knob.Of(500);
 
     private readonly Lock _lock = new();
@@ -52,7 +55,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     {
         // The memory must not be newer than the sample.
         var memories = groupIds.ToDictionary(groupId => groupId, MemoryOf, StringComparer.Ordinal);
-        return (await sampler.SampleAsync(groupIds, (_, _) => true))
+        return (await sampler.SampleFirstAsync(groupIds, JudgedPartitionsMax))
             .Select(sample => sample with { Partitions = [.. sample.Partitions.Where(partition => isVisible(partition.Id.Topic))] })
             .ToDictionary(
                 sample => sample.Group,

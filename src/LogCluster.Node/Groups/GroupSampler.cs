@@ -22,16 +22,43 @@ public sealed class GroupSampler(
     TimeProvider time
 )
 {
-    /// <summary>The first unread records that were asked for lately. A group that stands still costs no further reads.</summary>
-    private volatile ConcurrentDictionary<LogPosition, FirstRecord> _recent = new();
+    /// <summary>So many groups are read side by side for a request. Each may list thousands of partitions.</summary>
+    private const int GroupsAtOnce = 16;
 
-    private volatile ConcurrentDictionary<LogPosition, FirstRecord> _former = new();
+    /// <summary>
+    /// The first unread records that were asked for lately, so a group that stands still costs no further reads. A new topic may have the
+    /// name of a deleted one, so the key has its id.
+    /// </summary>
+    private volatile ConcurrentDictionary<(Uuid? TopicId, LogPosition Position), FirstRecord> _recent = new();
+
+    private volatile ConcurrentDictionary<(Uuid? TopicId, LogPosition Position), FirstRecord> _former = new();
 
     /// <summary>Omits groups that this node cannot serve now. It reads commits before high watermarks, so no lag is negative.</summary>
     /// <param name="needsRecord">By group id. Without its first unread record, a partition has no age and counts as readable.</param>
-    public async Task<List<GroupSample>> SampleAsync(IEnumerable<string> groupIds, Func<string, PartitionSample, bool> needsRecord)
+    public async Task<List<GroupSample>> SampleAsync(IEnumerable<string> groupIds, Func<string, PartitionSample, bool> needsRecord) =>
+        await SampleAsync([.. (await groupIds.Select(ReadAsync).InOrderAsync()).OfType<GroupPositions>()], needsRecord);
+
+    /// <summary>Samples only the first groups, until they have so many partitions together.</summary>
+    public async Task<List<GroupSample>> SampleFirstAsync(IEnumerable<string> groupIds, int partitionsMax)
     {
-        var (image, found) = (metadata.Current, (await groupIds.Select(ReadAsync).InOrderAsync()).OfType<GroupPositions>().ToList());
+        var found = new List<GroupPositions>();
+        var partitionCount = 0;
+        foreach (var some in groupIds.Chunk(GroupsAtOnce).TakeWhile(_ => partitionCount < partitionsMax))
+        {
+            var groupsRead = (await some.Select(ReadAsync).InOrderAsync()).OfType<GroupPositions>();
+            foreach (var group in groupsRead.TakeWhile(_ => partitionCount < partitionsMax))
+            {
+                found.Add(group);
+                partitionCount += group.Partitions.Count;
+            }
+        }
+
+        return await SampleAsync(found, (_, _) => true);
+    }
+
+    private async Task<List<GroupSample>> SampleAsync(List<GroupPositions> found, Func<string, PartitionSample, bool> needsRecord)
+    {
+        var image = metadata.Current;
         var logs = await ends.FindAsync(found.SelectMany(group => group.Partitions));
         var retentions = logs
             .Keys.Select(id => id.Topic)
@@ -65,18 +92,22 @@ public sealed class GroupSampler(
     /// <summary>A search that has found nothing goes on where it stopped.</summary>
     private async Task<Dictionary<LogPosition, FirstRecord>> FindRecordsAsync(IEnumerable<LogPosition> positions)
     {
+        var image = metadata.Current;
         var records = positions
             .Distinct()
             .ToDictionary(
                 position => position,
-                position => _recent.GetValueOrDefault(position) ?? _former.GetValueOrDefault(position) ?? new(position.Offset, -1)
+                position =>
+                    _recent.GetValueOrDefault(KeyOf(position)) ?? _former.GetValueOrDefault(KeyOf(position)) ?? new(position.Offset, -1)
             );
         var found = await ends.FindFirstAsync(
             records.Where(known => known.Value.TimestampMs < 0).Select(known => known.Key with { Offset = known.Value.Offset })
         );
         foreach (var (position, known) in records.ToList())
-            _recent[position] = records[position] = found.GetValueOrDefault(position with { Offset = known.Offset }, known);
+            _recent[KeyOf(position)] = records[position] = found.GetValueOrDefault(position with { Offset = known.Offset }, known);
         return records;
+
+        (Uuid?, LogPosition) KeyOf(LogPosition position) => (image.FindTopic(position.Partition.Topic)?.Id, position);
     }
 
     private async Task<GroupPositions?> ReadAsync(string groupId)

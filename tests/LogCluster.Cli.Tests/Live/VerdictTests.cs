@@ -51,4 +51,46 @@ public sealed class VerdictTests
             return Assert.Single(await new GroupDiagnosis(admin, CancellationToken.None).RunAsync(groups, observation: null));
         }
     }
+
+    [Fact]
+    public async Task A_request_gets_verdicts_on_a_bounded_number_of_partitions_and_the_client_asks_for_the_rest()
+    {
+        await using var node = await BrokerProcess.StartAsync("offsets.topic.num.partitions=1");
+        await new Logctl(node.Bootstrap).LinesAsync("topics create wide --partitions 500");
+        var network = new CountingNetwork();
+        using var admin = new AdminClient(
+            new ClusterAccess(network, TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+        );
+        for (var group = 0; group < 25; group++)
+            await admin.Commits.CommitAsync($"g{group}", new Dictionary<TopicPartition, long> { [new("wide", 0)] = 0 });
+        var groups = await admin.Groups.DescribeManyAsync([], CancellationToken.None);
+
+        var before = network.RequestCount;
+        await admin.Notes.WithVerdictsAsync(groups[..10]);
+        var forOneRound = network.RequestCount - before;
+        var notes = await admin.Notes.WithVerdictsAsync(groups);
+
+        Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict.Partitions.Count));
+        Assert.InRange(network.RequestCount - before - forOneRound, forOneRound + 2, forOneRound * 3);
+    }
+
+    [Fact]
+    public async Task A_verdict_does_not_use_the_records_of_a_deleted_topic()
+    {
+        await using var node = await BrokerProcess.StartAsync("offsets.topic.num.partitions=1");
+        var logctl = new Logctl(node.Bootstrap);
+        using var admin = new AdminClient(
+            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+        );
+        foreach (var days in new[] { 3, 0 })
+        {
+            await logctl.LinesAsync("topics create t --partitions 1");
+            using (var producer = new Confluent.Kafka.ProducerBuilder<string, string>([new("bootstrap.servers", node.Bootstrap)]).Build())
+                await producer.ProduceAsync("t", new() { Value = "x", Timestamp = new(DateTime.UtcNow.AddDays(-days)) });
+            await logctl.LinesAsync("offsets commit g --offset t:0=0 --execute");
+            var notes = await admin.Notes.FetchAsync("g", withVerdict: true);
+            Assert.Equal(days, (int)TimeSpan.FromSeconds(Assert.Single(notes!.Verdict.Partitions).LagSeconds).TotalDays);
+            await logctl.LinesAsync("topics delete t --execute");
+        }
+    }
 }
