@@ -70,7 +70,7 @@ public sealed class VerdictTests
         var forOneRound = network.RequestCount - before;
         var notes = await admin.Notes.WithVerdictsAsync(groups);
 
-        Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict.Partitions.Count));
+        Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict!.Partitions.Count));
         Assert.InRange(network.RequestCount - before - forOneRound, forOneRound + 2, forOneRound * 3);
     }
 
@@ -89,7 +89,7 @@ public sealed class VerdictTests
                 await producer.ProduceAsync("t", new() { Value = "x", Timestamp = new(DateTime.UtcNow.AddDays(-days)) });
             await logctl.LinesAsync("offsets commit g --offset t:0=0 --execute");
             var notes = await admin.Notes.FetchAsync("g", withVerdict: true);
-            Assert.Equal(days, (int)TimeSpan.FromSeconds(Assert.Single(notes!.Verdict.Partitions).LagSeconds).TotalDays);
+            Assert.Equal(days, (int)TimeSpan.FromSeconds(Assert.Single(notes!.Verdict!.Partitions).LagSeconds).TotalDays);
             await logctl.LinesAsync("topics delete t --execute");
         }
     }

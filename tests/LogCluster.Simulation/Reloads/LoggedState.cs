@@ -35,7 +35,7 @@ internal static class LoggedState
     /// <param name="live">Says which groups are in a rebalance, which the log gets only when it ends.</param>
     public static StateFields OfGroups(GroupTable table, GroupTable live)
     {
-        var fields = new StateFields(DerivedOfGroups).Add("changes of offsets", table.Journal);
+        var fields = new StateFields(DerivedOfGroups).Add("changes of offsets", table.Resets);
         foreach (var entry in table.All)
         {
             fields.Add($"offsets of {entry.Id}", entry.Offsets).Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
