@@ -54,7 +54,20 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     {
         var names = (await ListAsync()).Select(group => group.Group).ToList();
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
-        return ([.. names.Select(found.GetValueOrDefault).OfType<GroupDescription>()], names.Count - found.Count);
+        var groups = new List<GroupDescription?>();
+        foreach (var name in names)
+        {
+            try
+            {
+                groups.Add(found.GetValueOrDefault(name) ?? await FindAsync(name));
+            }
+            catch (AdminException)
+            {
+                // The result counts this group as omitted.
+            }
+        }
+
+        return ([.. groups.OfType<GroupDescription>()], names.Count - groups.Count);
     }
 
     private async Task<Dictionary<string, GroupDescription>> DescribeBatchAsync(BrokerConnection coordinator, List<string> names) =>
