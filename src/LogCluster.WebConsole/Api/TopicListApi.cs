@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
 using LogCluster.WebConsole.Sessions;
 
@@ -58,14 +59,28 @@ internal static class TopicListApi
             _ => throw Input.BadRequest($"Topics cannot be sorted by {column}."),
         };
 
+    /// <summary>No replica can stand in for the coordinator of a share group. Without it the list is incomplete, but is shown.</summary>
+    private static async Task<List<GroupLag>> MeasureGroupsAsync(AdminClient admin)
+    {
+        try
+        {
+            return await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
+        }
+        catch (NoCoordinatorException e) when (e.Lost is { Missing.Count: > 0 })
+        {
+            foreach (var broker in e.Lost.Missing)
+                admin.Cluster.Gaps.AddBroker(broker);
+            return [];
+        }
+    }
+
     private static async Task<Reading> ReadAsync(AdminClient admin, Reading? former)
     {
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
         var atMs = admin.NowMs();
         var silent = await admin.Cluster.FindSilentAsync();
         var extents = await TopicSurvey.RunAsync(admin, topics);
-        var groups = await admin.Lag.MeasureAsync(await admin.Groups.DescribeManyAsync([], CancellationToken.None));
-        var lags = groups
+        var lags = (await MeasureGroupsAsync(admin))
             .Where(group => !group.Description.IsRedriveLedger)
             .SelectMany(group => group.Partitions.GroupBy(lag => lag.Partition.Topic, StringComparer.Ordinal))
             .ToLookup(topic => topic.Key, PartitionLag.TotalOf, StringComparer.Ordinal);
