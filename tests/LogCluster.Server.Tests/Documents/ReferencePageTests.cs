@@ -108,6 +108,7 @@ public sealed class ReferencePageTests
         var events = Directory
             .GetFiles(AppContext.BaseDirectory, "LogCluster.*.dll")
             .Select(Assembly.LoadFrom)
+            .Where(assembly => assembly != typeof(Ports).Assembly)
             .Append(typeof(CommandLine).Assembly)
             .SelectMany(assembly => assembly.GetTypes())
             .SelectMany(type => type.GetMethods(Declared))
