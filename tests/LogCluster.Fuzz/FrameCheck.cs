@@ -15,11 +15,21 @@ internal static class FrameCheck
     /// <summary>The objects of the outermost level, which even a short frame needs.</summary>
     public const int AllocatedBytesFixedMax = 4_096;
 
-    public static FrameOutcome Run(byte[] frame)
+    /// <summary>
+    /// How often a frame must exceed its limit to be a finding. The counter also sees what the runtime allocates once on this thread, at a
+    /// moment that no seed repeats. What the decoder allocates is the same each time.
+    /// </summary>
+    private const int Measurements = 3;
+
+    /// <param name="planted">Runs as if it were a part of the decoder, so that a test can show what this check finds.</param>
+    public static FrameOutcome Run(byte[] frame, Action? planted = null)
     {
         try
         {
-            return Decode(frame);
+            var outcome = Decode(frame, planted);
+            for (var measured = 1; measured < Measurements && outcome.AllocatedBytes > AllocatedBytesMax(frame); measured++)
+                outcome = Decode(frame, planted);
+            return outcome;
         }
 #pragma warning disable CA1031 // Any exception that escapes is a defect.
         catch (Exception escaped)
@@ -29,15 +39,18 @@ internal static class FrameCheck
         }
     }
 
-    private static FrameOutcome Decode(byte[] frame)
+    private static long AllocatedBytesMax(byte[] frame) => AllocatedBytesFixedMax + ((long)frame.Length * AllocatedBytesPerFrameByteMax);
+
+    private static FrameOutcome Decode(byte[] frame, Action? planted)
     {
         var before = GC.GetAllocatedBytesForCurrentThread();
         var reader = new WireReader(frame);
         var header = RequestHeader.Read(ref reader);
         var message = reader.Failed ? null : RequestDecoder.Read((ApiKey)header.RequestApiKey, header.RequestApiVersion, ref reader);
         reader.ExpectEnd();
+        planted?.Invoke();
         var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
-        if (allocated > AllocatedBytesFixedMax + ((long)frame.Length * AllocatedBytesPerFrameByteMax))
+        if (allocated > AllocatedBytesMax(frame))
             return new FrameOutcome(!reader.Failed, allocated, $"{allocated} bytes allocated for {frame.Length}");
         return reader.Failed || message is null
             ? new FrameOutcome(false, allocated, null)
