@@ -14,6 +14,7 @@ PORT ?= 9092
 DIR ?= ./data/cluster
 # Set to anything if everything is already built, to skip the build.
 BUILT ?=
+ALL ?=
 
 DOTNET := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 dotnet
 # On few cores, the compilers spend much of their time in the server collector and in profiling their own code.
@@ -29,7 +30,7 @@ CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
 UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcard tests/LogCluster.*.Tests/)))
 
-.PHONY: help build server logctl test test-quick golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-helm setup-test
+.PHONY: help build server logctl test golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-helm setup-clients setup-test
 
 help: ## lists the commands
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -70,6 +71,9 @@ dist-arm64: dist ## packs both programs for 64-bit ARM, too
 
 setup-dist:
 	@src/packaging/install dist
+
+setup-clients:
+	@src/packaging/install clients
 
 setup-test: $(NODE_MODULES)
 	@src/packaging/install all
@@ -142,13 +146,10 @@ docs: ## generates the references in docs/reference from the code
 chart-values: ## writes the table of all values of the chart to its README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
-test: setup-test setup-helm server logctl ## runs the tests, including those with real clients
-	@$(if $(BUILT),,$(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet)
-	@tests/setup/run-tests $(CONFIGURATION)
-
-test-quick: setup-link ## compiles everything without the analyzers, and runs the quick tests of the libraries, within two minutes
-	@TIMEFORMAT='The quick tests took %0R s of their 120, with the build.'; time { \
-	  $(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v quiet &&) tests/setup/run-tests $(CONFIGURATION) quick; }
+test: ## runs every test project with few seeds, and a first test with each client; ALL=yes runs all tests, on the native programs
+	@$(if $(BUILT),,$(MAKE) --no-print-directory $(if $(ALL),setup-test setup-helm server logctl,setup-clients console))
+	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v minimal)
+	@tests/setup/run-tests $(CONFIGURATION) $(if $(ALL),all,short)
 
 golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout
 	@$(RUN) --project tests/LogCluster.Golden

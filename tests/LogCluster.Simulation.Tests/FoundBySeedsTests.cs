@@ -15,6 +15,7 @@ namespace LogCluster.Simulation.Tests;
 /// Defects that seeds have found, each in the fewest steps. A seed runs differently after every change of the workload, but these tests do
 /// not.
 /// </summary>
+[Trait("Category", "Smoke")]
 public sealed class FoundBySeedsTests
 {
     private const string Directory = "/log-0";

@@ -3,6 +3,7 @@ using LogCluster.Simulation.Scenarios;
 
 namespace LogCluster.Simulation.Tests;
 
+[Trait("Category", "Smoke")]
 public sealed class ReplayTests
 {
     private const int Seed = 4711;

@@ -6,6 +6,14 @@ public sealed class SeedTests
 {
     private const int SeedCount = 75;
 
+    public static TheoryData<string> Scenarios => [.. Scenario.All.Select(scenario => scenario.Name)];
+
+    [Theory]
+    [Trait("Category", "Smoke")]
+    [MemberData(nameof(Scenarios))]
+    public void The_first_seeds_of_a_scenario_pass(string name) =>
+        Assert.All([1, 2], seed => Assert.Null(Scenario.Find(name)!.Run(seed, null, false).Violation));
+
     [Fact]
     public void A_node_keeps_its_promises_under_every_fault()
     {

@@ -1,5 +1,6 @@
 namespace LogCluster.Simulation.Tests;
 
+[Trait("Category", "Smoke")]
 public sealed class VirtualTimeTests
 {
     [Fact]

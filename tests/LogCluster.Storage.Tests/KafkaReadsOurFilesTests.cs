@@ -13,6 +13,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
         .FullName;
 
     [KafkaFact]
+    [Trait("Category", "Slow")]
     public async Task Kafka_accepts_a_log_that_rolled_and_was_truncated()
     {
         WriteLog(compacts: false);
@@ -20,6 +21,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
     }
 
     [KafkaFact]
+    [Trait("Category", "Slow")]
     public async Task Kafka_accepts_a_compacted_log()
     {
         WriteLog(compacts: true);

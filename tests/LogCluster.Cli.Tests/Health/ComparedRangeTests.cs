@@ -2,6 +2,7 @@ using LogCluster.Admin.Health;
 
 namespace LogCluster.Cli.Tests.Health;
 
+[Trait("Category", "Smoke")]
 public sealed class ComparedRangeTests
 {
     [Theory]

@@ -8,6 +8,7 @@ public sealed class RecordsTests(LiveBroker live) : IClassFixture<LiveBroker>
     private Logctl Logctl => live.Logctl;
 
     [Fact]
+    [Trait("Category", "Smoke")]
     public async Task Lines_are_written_and_read_as_records()
     {
         var topic = await live.NewTopicAsync();

@@ -7,6 +7,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     private Logctl Logctl => live.Logctl;
 
     [Fact]
+    [Trait("Category", "Smoke")]
     public async Task A_topic_is_created_described_and_deleted()
     {
         var name = live.NewName("coming");

@@ -3,6 +3,7 @@ using LogCluster.Admin.Moves.Planning;
 namespace LogCluster.Cli.Tests.Moves;
 
 /// <summary>The planner on small layouts, and its promises on random ones.</summary>
+[Trait("Category", "Smoke")]
 public sealed class MovePlannerTests
 {
     private static readonly IReadOnlySet<int> Nobody = new HashSet<int>();

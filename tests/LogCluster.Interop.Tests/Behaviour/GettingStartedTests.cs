@@ -6,6 +6,7 @@ using Microsoft.CodeAnalysis.CSharp;
 namespace LogCluster.Interop.Behaviour;
 
 /// <summary>Runs the examples of docs/getting-started.md as they are printed there, each on a node of its own.</summary>
+[Trait("Category", "Smoke")]
 public sealed class GettingStartedTests
 {
     [Fact]

@@ -84,6 +84,19 @@ public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : Cli
         ReadAsync(writer, codec, reader);
 }
 
+/// <summary>The first test of each client that needs no Java: it reads a short text that it has written.</summary>
+[Trait("Category", "Smoke")]
+public sealed class EveryClientReadsItsOwnTests(ShortMatrixFixture fixture) : ClientMatrix(fixture), IClassFixture<ShortMatrixFixture>
+{
+    public static TheoryData<string> Clients => [.. InteropClient.All.Keys.Where(client => client != Java)];
+
+    protected override int BytesMin => 100_000;
+
+    [Theory]
+    [MemberData(nameof(Clients))]
+    public Task A_client_reads_what_it_wrote(string client) => ReadAsync(client, "lz4", client);
+}
+
 /// <summary>Runs on three nodes, which all restart between writing and reading.</summary>
 public sealed class EveryClientReadsAfterARollTests(ClusterMatrixFixture fixture)
     : ClientMatrix(fixture),

@@ -31,6 +31,12 @@ public class MatrixFixture : IAsyncLifetime
     public async Task DisposeAsync() => await Brokers.DisposeAsync();
 }
 
+/// <summary>One node, with a shorter text.</summary>
+public sealed class ShortMatrixFixture : MatrixFixture
+{
+    private protected override RealText Text => RealText.Short;
+}
+
 /// <summary>Three nodes, with a shorter text from each writer in different codecs. Then every node restarts, one after the other.</summary>
 public sealed class ClusterMatrixFixture : MatrixFixture
 {

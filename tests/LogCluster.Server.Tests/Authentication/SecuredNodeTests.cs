@@ -105,6 +105,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     }
 
     [KafkaToolsFact]
+    [Trait("Category", "Slow")]
     public Task A_tool_of_Kafka_logs_in() => A_tool_of_Kafka_creates_a_topic("SCRAM-SHA-512");
 
     [KafkaToolsTheory]

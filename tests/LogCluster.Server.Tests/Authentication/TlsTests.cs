@@ -159,6 +159,7 @@ public sealed class TlsTests : IDisposable
     }
 
     [KafkaToolsTheory]
+    [Trait("Category", "Slow")]
     [InlineData("JKS", "EC")]
     [InlineData("JKS", "RSA")]
     [InlineData("PKCS12", "EC")]

@@ -154,7 +154,7 @@ public sealed class ReferencePageTests
                 new PosixDisk(),
                 network,
                 TimeProvider.System,
-                new Random(),
+                new Random(1),
                 NullLoggerFactory.Instance,
                 metrics
             );

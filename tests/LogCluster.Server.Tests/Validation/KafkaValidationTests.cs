@@ -44,6 +44,7 @@ public sealed class KafkaValidationTests : IDisposable
     public void Dispose() => File.Delete(_file);
 
     [JavaSourceFact]
+    [Trait("Category", "Slow")]
     public async Task Generated_files_get_the_same_verdict_as_from_Kafka()
     {
         var files = GeneratedFiles.All().ToList();
