@@ -6,6 +6,9 @@ replicas: 3
 # The name of all objects, and their label app.kubernetes.io/instance; empty for that of the release, or RELEASE-CHART in a subchart. It cannot change later.
 fullnameOverride: ""
 
+# Accepts a release name that the chart shortens, to 40 letters or to 24 in a subchart. Only for a cluster that exists: releases that begin alike would share volumes.
+allowShortenedName: false
+
 # Whether jobs are hooks of helm: true, false, or auto for true if helm sees the cluster. So "helm template", kustomize and Argo CD get plain jobs.
 hooks: auto
 

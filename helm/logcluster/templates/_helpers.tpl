@@ -1,3 +1,5 @@
+{{/* A name that stands alone in YAML goes through toYaml, which quotes those that would be a number or a boolean: 4711, 1e3, no. */}}
+
 {{/* The label that tells this cluster from others. A subchart shares its release with the parent, and perhaps with another cluster. */}}
 {{- define "logcluster.instance" -}}
 {{- .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" (trunc 24 .Release.Name) (kebabcase .Chart.Name)) .Chart.IsRoot) -}}
@@ -14,7 +16,7 @@
 
 {{- define "logcluster.selector" -}}
 app.kubernetes.io/name: logcluster
-app.kubernetes.io/instance: {{ include "logcluster.instance" . }}
+app.kubernetes.io/instance: {{ include "logcluster.instance" . | toYaml }}
 {{- end }}
 
 {{/* The metadata of every object: (dict "root" $ "name" "..."), perhaps with more "labels" and "annotations". */}}
@@ -22,7 +24,7 @@ app.kubernetes.io/instance: {{ include "logcluster.instance" . }}
 {{- $chart := .root.Chart -}}
 {{- $labels := dict "app.kubernetes.io/version" $chart.AppVersion "app.kubernetes.io/managed-by" .root.Release.Service
   "helm.sh/chart" (printf "%s-%s" $chart.Name $chart.Version | replace "+" "_") -}}
-name: {{ .name }}
+name: {{ toYaml .name }}
 namespace: {{ quote .root.Release.Namespace }}
 labels: {{- merge $labels (.labels | default dict) (include "logcluster.selector" .root | fromYaml) .root.Values.commonLabels | toYaml | nindent 2 }}
 {{- with merge (dict) (.annotations | default dict) .root.Values.commonAnnotations }}
@@ -189,8 +191,13 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- end -}}
 {{- end -}}
 {{- range $key, $value := merge $own $root.Values.config $defaults -}}
-{{- $key }}={{ if kindIs "float64" $value }}{{ toJson $value }}{{ else }}{{ toString $value | trim | replace `\` `\\` | replace "\n" `\n` }}{{ end }}
+{{- $key }}={{ if kindIs "float64" $value }}{{ include "logcluster.exactJson" $value }}{{ else }}{{ toString $value | trim | replace `\` `\\` | replace "\n" `\n` }}{{ end }}
 {{ end -}}
+{{- end }}
+
+{{/* Helm reads the numbers of a file as floats, which rounds 2^63-1, Kafka's value for "no limit". refusals.yaml stops other large numbers. */}}
+{{- define "logcluster.exactJson" -}}
+{{- toJson . | replace "9223372036854776000" "9223372036854775807" -}}
 {{- end }}
 
 {{/* The complete file of each node, as the data of a ConfigMap. */}}
@@ -245,7 +252,7 @@ enableServiceLinks: false
 securityContext: {{- include "logcluster.podSecurity" . | nindent 2 }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets: {{- range . }}
-  - name: {{ . }}
+  - name: {{ toYaml . }}
   {{- end }}
 {{- end }}
 {{- with .Values.nodeSelector }}
@@ -255,7 +262,7 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.priorityClassName }}
-priorityClassName: {{ . }}
+priorityClassName: {{ toYaml . }}
 {{- end }}
 {{- end }}
 

@@ -3,7 +3,7 @@
 restartPolicy: Never
 {{- /* A job before a change cannot count on the account that this change creates. */}}
 {{- if not (and .root.Values.serviceAccount.create (hasPrefix "pre-" (.when | default ""))) }}
-serviceAccountName: {{ include "logcluster.serviceAccount" .root }}
+serviceAccountName: {{ include "logcluster.serviceAccount" .root | toYaml }}
 {{- end }}
 {{ include "logcluster.placement" .root }}
 {{- with .before }}
@@ -20,10 +20,10 @@ volumes:
   {{- toYaml . | nindent 2 }}
   {{- end }}
   {{- with .claim }}
-  - {name: data, persistentVolumeClaim: {claimName: {{ . }}}}
+  - {name: data, persistentVolumeClaim: {claimName: {{ toYaml . }}}}
   {{- end }}
   {{- with .files }}
-  - {name: files, configMap: {name: {{ . }}}}
+  - {name: files, configMap: {name: {{ toYaml . }}}}
   {{- end }}
   {{- with .users }}
   - name: users
@@ -31,7 +31,7 @@ volumes:
       sources:
         {{- range . }}
         {{- if not .external }}
-        - secret: {name: {{ include "logcluster.userSecret" (list $.root .) }}, items: [{key: password, path: {{ quote .name }}}]}
+        - secret: {name: {{ include "logcluster.userSecret" (list $.root .) | toYaml }}, items: [{key: password, path: {{ quote .name }}}]}
         {{- end }}
         {{- end }}
   {{- end }}
@@ -39,7 +39,7 @@ volumes:
 
 {{- define "logcluster.program" -}}
 name: {{ .name }}
-image: {{ .image | default (include "logcluster.image" .root) }}
+image: {{ .image | default (include "logcluster.image" .root) | toYaml }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
 command: {{- toYaml .command | nindent 2 }}
 env: {{- include "logcluster.env" .root | nindent 2 }}

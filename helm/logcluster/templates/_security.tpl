@@ -78,7 +78,7 @@ logcluster/client: {{ printf "security.protocol=SSL\n%s\n" (include "logcluster.
 - name: tls
   projected:
     sources:
-      - secret: {name: {{ . }}}
+      - secret: {name: {{ toYaml . }}}
       - downwardAPI: {items: [{path: client.properties, fieldRef: {fieldPath: "metadata.annotations['logcluster/client']"}}]}
 {{- end -}}
 {{- end }}

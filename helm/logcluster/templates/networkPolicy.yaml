@@ -8,7 +8,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     # The nodes themselves, and the jobs of this chart.
-    - from: [{podSelector: {matchLabels: {app.kubernetes.io/instance: {{ include "logcluster.instance" . }}}}}]
+    - from: [{podSelector: {matchLabels: {app.kubernetes.io/instance: {{ include "logcluster.instance" . | toYaml }}}}}]
     - ports:
         {{- range .Values.listeners }}
         - {port: {{ .port }}}

@@ -27,8 +27,8 @@ spec:
       "labels" (merge (dict "app.kubernetes.io/component" (print "node" .suffix)) $.Values.podLabels)
       "annotations" (merge (dict "logcluster/config" $digest) $.Values.podAnnotations)) | nindent 6 }}
     spec:
-      serviceAccountName: {{ include "logcluster.serviceAccount" $ }}
-      terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
+      serviceAccountName: {{ include "logcluster.serviceAccount" $ | toYaml }}
+      terminationGracePeriodSeconds: {{ int $.Values.terminationGracePeriodSeconds }}
       {{- include "logcluster.placement" $ | nindent 6 }}
       {{- with $.Values.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
@@ -36,7 +36,7 @@ spec:
       topologySpreadConstraints:
         {{- range uniq (list $.Values.topologySpread.key "kubernetes.io/hostname") }}
         - maxSkew: 1
-          topologyKey: {{ . }}
+          topologyKey: {{ toYaml . }}
           whenUnsatisfiable: {{ $.Values.topologySpread.whenUnsatisfiable }}
           labelSelector:
             matchLabels: {{- include "logcluster.selector" $ | nindent 14 }}
@@ -44,7 +44,7 @@ spec:
         {{- end }}
       containers:
         - name: logcluster
-          image: {{ include "logcluster.image" $ }}
+          image: {{ include "logcluster.image" $ | toYaml }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           args: [/etc/logcluster/$(POD_NAME).properties]
           env: {{- include "logcluster.env" $ | nindent 12 }}
@@ -64,7 +64,7 @@ spec:
             - {name: {{ lower .prefix }}replication, containerPort: {{ .replication }}}
             {{- end }}
             {{- range $.Values.listeners }}
-            - {name: {{ lower .name }}, containerPort: {{ .port }}}
+            - {name: {{ lower .name | toYaml }}, containerPort: {{ .port }}}
             {{- end }}
             {{- end }}
             {{- range include "logcluster.links" $ | fromJsonArray }}
@@ -97,14 +97,14 @@ spec:
             {{- end }}
       volumes:
         {{- include "logcluster.tlsVolume" $ | nindent 8 }}
-        - {name: config, configMap: {name: {{ $name }}}}
+        - {name: config, configMap: {name: {{ toYaml $name }}}}
         {{- with $.Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
   {{- if not $.Values.persistence.enabled }}
         - {name: data, emptyDir: {}}
   {{- else if $.Values.persistence.existingClaim }}
-        - {name: data, persistentVolumeClaim: {claimName: {{ $.Values.persistence.existingClaim }}}}
+        - {name: data, persistentVolumeClaim: {claimName: {{ toYaml $.Values.persistence.existingClaim }}}}
   {{- else }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
@@ -112,7 +112,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $.Values.persistence.storageClass }}
-        storageClassName: {{ . }}
+        storageClassName: {{ toYaml . }}
         {{- end }}
         resources: {requests: {storage: {{ .size }}}}
   {{- end }}

@@ -20,7 +20,7 @@
 {{- $names := list }}
 {{- $addresses := list }}
 {{- range uniq $hosts }}
-{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- if regexMatch "^([0-9]+[.]){3}[0-9]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
 {{- end }}
 {{- if .Values.tls.issuer }}
 ---

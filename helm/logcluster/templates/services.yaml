@@ -24,7 +24,7 @@ spec:
   ports:
     {{- range .Values.listeners }}
     {{- if eq .type "internal" }}
-    - {name: {{ lower .name }}, port: {{ .port }}}
+    - {name: {{ lower .name | toYaml }}, port: {{ .port }}}
     {{- end }}
     {{- end }}
 {{- range $listener := .Values.listeners }}
@@ -42,7 +42,7 @@ spec:
   selector: {{- include "logcluster.selector" $ | nindent 4 }}
     app.kubernetes.io/component: node
   ports:
-    - name: {{ lower .name }}
+    - name: {{ lower .name | toYaml }}
       port: {{ .port }}
       targetPort: {{ .port }}
       {{- with .nodePort }}
@@ -59,9 +59,9 @@ spec:
   # A client that knows the node also finds it while it starts or stops.
   publishNotReadyAddresses: true
   selector: {{- include "logcluster.selector" $ | nindent 4 }}
-    statefulset.kubernetes.io/pod-name: {{ include "logcluster.pod" (list $ $id) }}
+    statefulset.kubernetes.io/pod-name: {{ include "logcluster.pod" (list $ $id) | toYaml }}
   ports:
-    - name: {{ lower $listener.name }}
+    - name: {{ lower $listener.name | toYaml }}
       port: {{ if eq $listener.type "ingress" }}{{ add $port 1 $id }}{{ else }}{{ $listener.port }}{{ end }}
       targetPort: {{ $listener.port }}
       {{- with $listener.nodePort }}

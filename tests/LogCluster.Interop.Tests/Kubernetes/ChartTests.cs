@@ -110,7 +110,7 @@ public sealed class ChartTests
         foreach (var node in nodes)
         {
             await File.WriteAllLinesAsync(file, node.Select(line => line.Replace("/etc/logcluster-tls", directory)));
-            var done = await Command.RunAsync(["config", "--config", file], ("NODE_IP", "10.0.0.1"));
+            var done = await Command.RunAsync(["config", "--config", file], ("NODE_IP", node == nodes[0] ? "fd00::1" : "10.0.0.1"));
             Assert.True(done.ExitCode == 0, $"{string.Join('\n', node)}\n{done.Errors}");
         }
 

@@ -12,13 +12,13 @@ public sealed class RenderingTests
           - {name: logcluster, version: ">=0.0.0-0", alias: audit, condition: audit.enabled}
         """;
 
-    private const string Everything =
+    internal const string Everything =
         ChartTests.Secured
         + ",tls.issuer.name=company,users[0].secret=shop,topics[0].name=orders,controllers.replicas=3,serviceAccount.create=true,"
         + "networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true,"
         + "listeners[1].name=out,listeners[1].port=9094,listeners[1].type=nodePort,listeners[1].nodePort=32100";
 
-    private const string Stopped =
+    internal const string Stopped =
         "stopped=true,shellImage=busybox,recoverQuorum.from=0,recoverQuorum.fromSucceeded=true,recoverQuorum.followers={1,2}";
     private const string Digest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
