@@ -13,6 +13,7 @@ using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
+using LogCluster.Storage.Segments;
 
 namespace LogCluster.Broker;
 
@@ -211,7 +212,16 @@ public static class DirectoryFormatter
 
     private static void WriteVoters(IDisk disk, string directory, VoterSet? voters, QuorumRecords records)
     {
-        // An earlier call that was interrupted may have left it.
+        // An earlier call that was interrupted may have left files of offset 0. A later snapshot may be all that is left of the metadata.
+        var firstOffset = new string('0', SegmentFile.OffsetDigits) + "-";
+        if (
+            disk.DirectoryExists(directory)
+            && disk.ListFiles(directory)
+                .Concat(disk.ListDirectories(directory))
+                .FirstOrDefault(name => !name.StartsWith(firstOffset, StringComparison.Ordinal))
+                is { } unknown
+        )
+            throw new InvalidDataException($"{directory} has no log, but it has {unknown}. Restore that directory, or move it away.");
         disk.DeleteDirectory(directory);
 
         if (voters is null)

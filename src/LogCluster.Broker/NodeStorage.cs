@@ -268,6 +268,8 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 
     public void OnFull(LogDirectory directory) => _space.OnFull(directory);
 
+    public void OnUnknownSetAside(string path) => LogUnknownDirectorySetAside(path);
+
     public void OnUnopened(TopicPartition partition, Exception fault)
     {
         // An I/O error and damaged data have their own explanation; anything else is a defect of this program.
@@ -367,4 +369,11 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
             + "records among them and were set aside as {Files} in {Directory}; other replicas, where there are any, still have them"
     )]
     private partial void LogReplicaDamaged(TopicPartition partition, long offset, long bytes, string files, string directory);
+
+    [LoggerMessage(
+        EventId = EventIds.UnknownDirectorySetAside,
+        Level = LogLevel.Warning,
+        Message = "A new log needs the name {Directory}, which had unknown files. They are now in a directory whose name ends in -stray"
+    )]
+    private partial void LogUnknownDirectorySetAside(string directory);
 }

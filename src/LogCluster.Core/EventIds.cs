@@ -28,6 +28,7 @@ public static class EventIds
     public const int HealthCheckUnavailable = 1018;
     public const int MetricsUnsent = 1020;
     public const int MetricsSent = 1021;
+    public const int OutputLost = 1023;
     public const int ConsoleStarted = 1025;
     public const int ConsoleFailed = 1026;
     public const int ForeignSettings = 1030;
@@ -71,6 +72,7 @@ public static class EventIds
     public const int MaintenanceFailed = 3016;
     public const int JournalReplayed = 3017;
     public const int JournalDamaged = 3018;
+    public const int UnknownDirectorySetAside = 3019;
     public const int Compacted = 3020;
     public const int CompactionFailed = 3021;
     public const int HeadersCorrected = 3022;

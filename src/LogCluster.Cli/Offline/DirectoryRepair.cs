@@ -117,8 +117,7 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         var temporary = path + ".tmp";
         try
         {
-            PosixDisk.Instance.DeleteFile(temporary);
-            using (var file = PosixDisk.Instance.Open(temporary, DiskOpen.CreateNew))
+            using (var file = PosixDisk.Instance.Recreate(temporary))
             {
                 write(file);
                 file.Flush();
@@ -163,13 +162,7 @@ internal sealed class DirectoryRepair(string directory, bool executes)
     /// <summary>Removes the marker of a clean stop, so that the next start checks the logs and is not trusted with lost records.</summary>
     private void RemoveMarker() => CleanShutdownMarker.Delete(PosixDisk.Instance, directory);
 
-    private static string NameAside(string path)
-    {
-        var name = path + Suffix;
-        for (var copy = 2; PosixDisk.Instance.FileExists(name); copy++)
-            name = $"{path}{Suffix}.{copy}";
-        return name;
-    }
+    private static string NameAside(string path) => PosixDisk.Instance.UnusedPath(path + Suffix);
 }
 
 /// <summary>One thing that a repair does, or would do.</summary>

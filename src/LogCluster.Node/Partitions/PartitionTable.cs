@@ -239,7 +239,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         {
             var wasCopying = _copying.Remove((topicId, name.Partition));
             if (wasCopying)
-                TryChange(name, () => directories.DeleteStrays(name, topicId, NowMs));
+                TryChange(name, () => directories.DeleteLatestStray(name, NowMs));
         }
 
         RoleChanged?.Invoke(partition);
@@ -327,10 +327,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     /// <summary>
     /// True if the only replica was in a directory that this node no longer has. Its disk may just not be mounted, and an empty log would
-    /// reuse its offsets. An unclean election gives it another directory. A node without any log creates empty logs instead.
+    /// reuse its offsets. An unclean election gives it another directory.
     /// </summary>
-    private bool IsOnlyReplicaMissing(PartitionImage placed) =>
-        placed.Replicas.Length == 1 && !directories.IsFirstStart && IsDirectoryAbsent(placed);
+    private bool IsOnlyReplicaMissing(PartitionImage placed) => placed.Replicas.Length == 1 && IsDirectoryAbsent(placed);
 
     private bool IsDirectoryAbsent(PartitionImage placed) =>
         placed.DirectoryOf(context.Self) is var known && !DirectoryIds.IsReserved(known) && directories.All.All(other => other.Id != known);

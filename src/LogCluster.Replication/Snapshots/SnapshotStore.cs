@@ -72,7 +72,7 @@ public sealed class SnapshotStore
             catch (InvalidDataException e)
             {
                 faults.Add(e.Message);
-                _disk.Rename(PathOf(id), Path.ChangeExtension(PathOf(id), null) + SnapshotName.DamagedSuffix);
+                _disk.Rename(PathOf(id), _disk.UnusedPath(Path.ChangeExtension(PathOf(id), null) + SnapshotName.DamagedSuffix));
                 _disk.FlushDirectory(_directory);
             }
         }

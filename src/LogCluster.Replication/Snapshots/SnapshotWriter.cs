@@ -107,8 +107,7 @@ internal sealed class SnapshotPart : IDisposable
     public SnapshotPart(IDisk disk, string path, OffsetAndEpoch id)
     {
         (_disk, Path, Id) = (disk, path, id);
-        _file = disk.Open(path, DiskOpen.OpenOrCreate);
-        _file.SetLength(0);
+        _file = disk.Recreate(path);
     }
 
     public string Path { get; }

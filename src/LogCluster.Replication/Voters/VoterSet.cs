@@ -69,7 +69,8 @@ public sealed record Voter(ReplicaKey Key, ImmutableArray<VoterEndpoint> Endpoin
 /// <summary>The address of one of a voter's listeners.</summary>
 public readonly record struct VoterEndpoint(string Listener, string Host, ushort Port)
 {
-    public override string ToString() => $"{Listener}://{Host}:{Port}";
+    public override string ToString() =>
+        Host.Contains(':', StringComparison.Ordinal) ? $"{Listener}://[{Host}]:{Port}" : $"{Listener}://{Host}:{Port}";
 }
 
 /// <summary>

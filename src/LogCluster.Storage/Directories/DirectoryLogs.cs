@@ -86,6 +86,8 @@ internal sealed class DirectoryLogs
         Invariant.Check(Sync.IsHeldByCurrentThread);
         Checkpoints.RemoveFormer(partition);
         var name = PartitionDirectoryName.Make(partition, kind, _random);
+        if (Disk.DirectoryExists(PathOf(name)))
+            SetUnknownAside(PathOf(name), partition, nowMs);
         Disk.CreateDirectory(PathOf(name));
         try
         {
@@ -101,6 +103,16 @@ internal sealed class DirectoryLogs
             Disk.DeleteDirectory(PathOf(name));
             throw;
         }
+    }
+
+    /// <summary>A directory that has appeared since the start must neither become the new log, nor be deleted with it.</summary>
+    private void SetUnknownAside(string directory, TopicPartition partition, long nowMs)
+    {
+        if (Disk.ListFiles(directory).Count + Disk.ListDirectories(directory).Count == 0)
+            return;
+        Removed.Rename(directory, partition, PartitionDirectoryKind.Stray, nowMs);
+        Removed.KeepStrays(partition);
+        _observer?.OnUnknownSetAside(directory);
     }
 
     public bool Remove(

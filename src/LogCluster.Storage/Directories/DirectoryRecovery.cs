@@ -18,7 +18,9 @@ internal sealed class DirectoryRecovery(
     public void Run()
     {
         var found = new List<(string Name, TopicPartition Partition, SortedDictionary<TopicPartition, PartitionLog> Logs)>();
-        foreach (var name in directory.Disk.ListDirectories(directory.Path))
+        foreach (
+            var name in directory.Disk.ListDirectories(directory.Path).Concat(directory.Disk.ListFiles(directory.Path).Where(IsBrokenLink))
+        )
         {
             if (!PartitionDirectoryName.TryParse(name, out var parsed) || parsed.Partition == DirectoryLogs.MetadataPartition)
                 continue;
@@ -53,6 +55,22 @@ internal sealed class DirectoryRecovery(
         IsIncomplete |= directory.Checkpoints.RecoveryPoints.Any(durable => EndOffsetOf(durable.Key) < durable.Value);
         LowerCheckpoints();
         ReplayJournal();
+    }
+
+    /// <summary>A link to a log on a disk that is not mounted. It fails to open, so no empty log takes its place.</summary>
+    private bool IsBrokenLink(string name)
+    {
+        if (!PartitionDirectoryName.TryParse(name, out _))
+            return false;
+        try
+        {
+            _ = directory.Disk.Stat(directory.PathOf(name));
+            return false;
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            return true;
+        }
     }
 
     /// <summary>Returns the log end offset of a partition; 0 if its directory is gone.</summary>

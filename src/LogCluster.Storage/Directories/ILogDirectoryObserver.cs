@@ -12,6 +12,9 @@ public interface ILogDirectoryObserver
     /// <summary>A log could not be opened.</summary>
     void OnUnopened(TopicPartition partition, Exception fault) { }
 
+    /// <summary>An unknown directory had the name of a new log, and is now a stray.</summary>
+    void OnUnknownSetAside(string path) { }
+
     /// <summary>The directory went offline. Called once for it.</summary>
     void OnFailed(LogDirectory directory) { }
 

@@ -262,6 +262,7 @@ public sealed class LogDirectory : IDisposable
     {
         lock (_logs.Sync)
         {
+            _logs.Removed.KeepStrays(partition);
             var wasUnopened = _logs.Unopened.Remove(partition);
             if (!wasUnopened)
                 return _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Stray, nowMs);
@@ -270,8 +271,11 @@ public sealed class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Deletes the strays of this partition and topic, once a copy from another replica has replaced them.</summary>
-    public void DeleteStrays(TopicPartition partition, Uuid topicId, long nowMs) => _logs.Removed.DeleteStrays(partition, topicId, nowMs);
+    /// <summary>
+    /// Deletes the log that the last <see cref="MarkStray"/> has set aside, once a copy from another replica has replaced it. Older strays
+    /// stay: they may have records that no replica has.
+    /// </summary>
+    public void DeleteLatestStray(TopicPartition partition, long nowMs) => _logs.Removed.DeleteLatestStray(partition, nowMs);
 
     /// <summary>
     /// Deletes the directories of logs that were removed long enough ago. Each log purges its own segments

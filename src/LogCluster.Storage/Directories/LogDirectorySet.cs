@@ -31,9 +31,6 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> OnlineForPartitions => ForPartitions.Where(directory => !directory.IsOffline);
 
-    /// <summary>True if no directory had a log: the node is new, or has lost all its data.</summary>
-    public bool IsFirstStart { get; private init; }
-
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
 
     /// <summary>Whether there may be logs that this set does not show.</summary>
@@ -88,10 +85,7 @@ public sealed class LogDirectorySet : IDisposable
             // The node ends with the first directory, so that one fails only with its device.
             foreach (var directory in opened.Skip(1))
                 directory.FailWhenUnwritable();
-            var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()])
-            {
-                IsFirstStart = !LogDirectory.HasMetadataLog(disk, paths[0]) && directories.All(directory => directory?.Count == 0),
-            };
+            var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()]);
             set.ResumeMoves(options.NowMs);
             return set;
         }
@@ -348,9 +342,8 @@ public sealed class LogDirectorySet : IDisposable
         return others.Count > 0;
     }
 
-    /// <summary>See <see cref="LogDirectory.DeleteStrays"/>.</summary>
-    public void DeleteStrays(TopicPartition partition, Uuid topicId, long nowMs) =>
-        Each(directory => directory.DeleteStrays(partition, topicId, nowMs));
+    /// <summary>See <see cref="LogDirectory.DeleteLatestStray"/>.</summary>
+    public void DeleteLatestStray(TopicPartition partition, long nowMs) => Each(directory => directory.DeleteLatestStray(partition, nowMs));
 
     /// <summary>The high watermark that was last written before this start; 0 if there was none.</summary>
     public long HighWatermarkOf(PartitionLog log) => Of(log).HighWatermarks.GetValueOrDefault(log.Partition);

@@ -36,7 +36,8 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
         if (dash <= 0 || !int.TryParse(name.AsSpan(dash + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var partition))
             return false;
         parsed = new PartitionDirectoryName(new TopicPartition(name[..dash], partition), kind);
-        return true;
+        // "orders-01" is somebody's copy, and not the log of orders-1.
+        return name[dash + 1] != '0' || dash + 2 == name.Length;
     }
 
     /// <summary>

@@ -1,5 +1,3 @@
-using LogCluster.Storage.Checkpoints;
-
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
@@ -10,6 +8,7 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
 {
     private readonly Lock _sync = new();
     private readonly List<(string Name, long DueMs)> _deleting = [];
+    private readonly Dictionary<TopicPartition, string> _latestStrays = [];
 
     private string PathOf(string name) => Path.Combine(logDirectory, name);
 
@@ -19,8 +18,13 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
         var name = PartitionDirectoryName.Make(partition, kind, random);
         disk.Rename(directory, PathOf(name));
         disk.FlushDirectory(logDirectory);
-        if (kind == PartitionDirectoryKind.Deleting)
-            DeleteLater(name, dueMs);
+        lock (_sync)
+        {
+            if (kind == PartitionDirectoryKind.Deleting)
+                _deleting.Add((name, dueMs));
+            else
+                _latestStrays[partition] = name;
+        }
     }
 
     public void DeleteLater(string name, long dueMs)
@@ -29,18 +33,19 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
             _deleting.Add((name, dueMs));
     }
 
-    public void DeleteStrays(TopicPartition partition, Uuid topicId, long dueMs)
+    /// <summary>Leaves the strays that the partition has now to the operator.</summary>
+    public void KeepStrays(TopicPartition partition)
     {
-        foreach (var name in disk.ListDirectories(logDirectory))
+        lock (_sync)
+            _latestStrays.Remove(partition);
+    }
+
+    public void DeleteLatestStray(TopicPartition partition, long dueMs)
+    {
+        lock (_sync)
         {
-            if (
-                PartitionDirectoryName.TryParse(name, out var parsed)
-                && parsed == new PartitionDirectoryName(partition, PartitionDirectoryKind.Stray)
-                && PartitionMetadata.Read(disk, PathOf(name)) == topicId
-            )
-            {
-                DeleteLater(name, dueMs);
-            }
+            if (_latestStrays.Remove(partition, out var name))
+                _deleting.Add((name, dueMs));
         }
     }
 

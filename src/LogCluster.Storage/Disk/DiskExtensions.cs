@@ -49,9 +49,8 @@ public static class DiskExtensions
     public static void ReplaceFile(this IDisk disk, string path, ReadOnlySpan<byte> content, bool durable = true)
     {
         var temporary = path + ".tmp";
-        using (var file = disk.Open(temporary, DiskOpen.OpenOrCreate))
+        using (var file = disk.Recreate(temporary))
         {
-            file.SetLength(0);
             file.Write(0, content);
             if (durable)
                 file.Flush();
@@ -64,6 +63,47 @@ public static class DiskExtensions
 
     public static void ReplaceText(this IDisk disk, string path, string content, bool durable = true) =>
         disk.ReplaceFile(path, Encoding.UTF8.GetBytes(content), durable);
+
+    /// <summary>
+    /// Creates a temporary file, or one that is derived from a log, in place of any older one. Truncating that one instead would also
+    /// destroy the file behind a symbolic or hard link.
+    /// </summary>
+    public static IDiskFile Recreate(this IDisk disk, string path)
+    {
+        if (disk.FileExists(path))
+            disk.DeleteFile(path);
+        return disk.Open(path, DiskOpen.CreateNew);
+    }
+
+    /// <summary>Returns a name for a file that is set aside: the path, or <c>path.2</c> and so on if that is taken.</summary>
+    public static string UnusedPath(this IDisk disk, string path)
+    {
+        var unused = path;
+        for (var copy = 2; disk.FileExists(unused); copy++)
+            unused = $"{path}.{copy}";
+        return unused;
+    }
+
+    /// <summary>
+    /// Copies the bytes between two positions to a new file at the <see cref="UnusedPath"/>, and returns that. A failure leaves no file.
+    /// The caller flushes the directory.
+    /// </summary>
+    public static string CopyAside(this IDisk disk, IDiskFile file, long from, long to, string path)
+    {
+        path = disk.UnusedPath(path);
+        using var copy = disk.Open(path, DiskOpen.CreateNew);
+        try
+        {
+            file.CopyTo(from, to, copy);
+            copy.Flush();
+            return path;
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            disk.DeleteFile(path);
+            throw;
+        }
+    }
 
     /// <summary>Creates the directory and its parents, and makes the new names durable.</summary>
     public static void CreateDirectoryDurably(this IDisk disk, string path)

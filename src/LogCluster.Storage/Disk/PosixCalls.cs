@@ -20,6 +20,33 @@ internal static partial class PosixCalls
     /// </summary>
     private const int AdviceBytesMax = 256 << 10;
 
+    /// <summary>struct stat has at most 144 bytes on 64-bit Linux, and begins with the device and the inode.</summary>
+    private const int StatWords = 18;
+
+    /// <summary>glibc has had this symbol since 2.33.</summary>
+    private static readonly bool HasStat =
+        OperatingSystem.IsLinux()
+        && Environment.Is64BitProcess
+        && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "stat", out _);
+
+    /// <summary>
+    /// Whether a sandbox or the file system has refused the last call as such: EPERM, EACCES, EINVAL, ENOSYS or EOPNOTSUPP. It has then not
+    /// reached the disk, so another call may take its place.
+    /// </summary>
+    private static bool WasUnsupported => Marshal.GetLastPInvokeError() is 1 or 13 or 22 or 38 or 95;
+
+    /// <summary>stat(2), which follows links. Null if the path leads nowhere, and on other systems than Linux.</summary>
+    public static FileIdentity? IdentityOf(string path)
+    {
+        const int NoEntry = 2;
+        if (!HasStat)
+            return null;
+        Span<ulong> words = stackalloc ulong[StatWords];
+        if (Stat(path, words) == 0)
+            return new FileIdentity(words[0], words[1]);
+        return Marshal.GetLastPInvokeError() == NoEntry ? null : throw Fault($"stat of {path}");
+    }
+
     /// <summary>sync_file_range(2) and posix_fadvise(2). A refused hint costs only time. Other systems than Linux get no hints.</summary>
     public static void Advise(SafeFileHandle handle, DiskAdvice advice, long offset, int lengthBytes)
     {
@@ -39,9 +66,17 @@ internal static partial class PosixCalls
     public static void FlushData(SafeFileHandle handle, string path)
     {
         if (!OperatingSystem.IsLinux())
+        {
             RandomAccess.FlushToDisk(handle);
-        else if (FDataSync(handle) != 0)
+            return;
+        }
+
+        if (FDataSync(handle) == 0)
+            return;
+        if (!WasUnsupported)
             throw Fault($"fdatasync of {path}");
+        if (FSync(handle) != 0)
+            throw Fault($"fsync of {path}");
     }
 
     /// <summary>fsync(2) of a directory makes the names in it durable. Windows neither has nor needs such a call.</summary>
@@ -61,12 +96,14 @@ internal static partial class PosixCalls
     {
         if (!OperatingSystem.IsLinux())
             return false;
+        var isFlushed = false;
         WithDirectory(path, descriptor =>
         {
-            if (SyncFileSystem(descriptor) != 0)
+            isFlushed = SyncFileSystem(descriptor) == 0;
+            if (!isFlushed && !WasUnsupported)
                 throw Fault($"syncfs of {path}");
         });
-        return true;
+        return isFlushed;
     }
 
     private static void WithDirectory(string path, Action<int> action)
@@ -103,6 +140,12 @@ internal static partial class PosixCalls
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     private static partial int FSync(int descriptor);
 
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    private static partial int FSync(SafeFileHandle handle);
+
+    [LibraryImport("libc", EntryPoint = "stat", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Stat(string path, Span<ulong> words);
+
     [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
     private static partial int SyncFileSystem(int descriptor);
 
@@ -112,6 +155,10 @@ internal static partial class PosixCalls
     [LibraryImport("libc", EntryPoint = "close", SetLastError = true)]
     private static partial int Close(int descriptor);
 }
+
+/// <summary>Tells a file or a directory from all others on this machine, whatever its name is.</summary>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct FileIdentity(ulong Device, ulong Inode);
 
 /// <summary>
 /// A file lock by two calls that ignore each other on Linux: flock(2) excludes other callers in this process too, and fcntl(2) excludes

@@ -2,13 +2,19 @@
 #pragma warning disable RS0030
 using System.Runtime.ExceptionServices;
 using System.Security;
+using LogCluster.Core.Waiting;
 using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Storage.Disk;
 
-/// <summary>The machine's file system. Stateless and thread-safe.</summary>
+/// <summary>
+/// The machine's file system. It follows symbolic links, but renames and deletes the link, never its target. In a directory that it has
+/// locked, it refuses each name as soon as the path leads elsewhere (<see cref="LockedDirectories"/>). Thread-safe.
+/// </summary>
 public sealed class PosixDisk : IDisk
 {
+    private readonly LockedDirectories _locked = new();
+
     public static PosixDisk Instance { get; } = new();
 
     public bool DirectoryExists(string path) => Directory.Exists(path);
@@ -29,8 +35,9 @@ public sealed class PosixDisk : IDisk
     }
 
     /// <summary>Turns every fault of the system into an <see cref="IOException"/> that names the file.</summary>
-    private static TResult Do<TResult>(string action, string path, Func<TResult> call)
+    private TResult Do<TResult>(string action, string path, Func<TResult> call)
     {
+        _locked.Check(path);
         try
         {
             return call();
@@ -41,7 +48,7 @@ public sealed class PosixDisk : IDisk
         }
     }
 
-    private static void Do(string action, string path, Action call) => Do(action, path, () =>
+    private void Do(string action, string path, Action call) => Do(action, path, () =>
         {
             call();
             return 0;
@@ -54,8 +61,15 @@ public sealed class PosixDisk : IDisk
             var info = new FileInfo(path);
             if (!info.Exists)
                 throw new FileNotFoundException($"{path} does not exist", path);
-            return new DiskFileInfo(info.Length, new DateTimeOffset(info.LastWriteTimeUtc).ToUnixTimeMilliseconds());
+            if (!info.Attributes.HasFlag(FileAttributes.ReparsePoint))
+                return InfoOf(info.Length, info.LastWriteTimeUtc);
+            // FileInfo describes a link itself.
+            using var target = File.OpenHandle(path, share: FileShare.ReadWrite | FileShare.Delete);
+            return InfoOf(RandomAccess.GetLength(target), File.GetLastWriteTimeUtc(target));
         });
+
+    private static DiskFileInfo InfoOf(long lengthBytes, DateTime modified) =>
+        new(lengthBytes, new DateTimeOffset(modified).ToUnixTimeMilliseconds());
 
     /// <summary>Asynchronous, because sockets only send such files; the operating system sees no difference.</summary>
     public IDiskFile Open(string path, DiskOpen mode) => new PosixFile(path, Do("open", path, () => File.OpenHandle(
@@ -87,19 +101,26 @@ public sealed class PosixDisk : IDisk
                 Directory.Delete(path, recursive: true);
         });
 
-    public void FlushDirectory(string path) => PosixCalls.FlushDirectory(path);
+    public void FlushDirectory(string path) => Do("flush", path, () => PosixCalls.FlushDirectory(path));
 
-    public bool TryFlushAll(string directory) => PosixCalls.TryFlushFileSystem(directory);
+    public bool TryFlushAll(string directory)
+    {
+        // The directory of a partition may be a link to another disk, which this flush would not cover.
+        var device = PosixCalls.IdentityOf(directory)?.Device;
+        if (ListDirectories(directory).Any(name => PosixCalls.IdentityOf(Path.Combine(directory, name)) is { } own && own.Device != device))
+            return false;
+        return PosixCalls.TryFlushFileSystem(directory);
+    }
 
     public void RunInParallel(IReadOnlyList<Action> jobs, int threadsMax)
     {
         var taken = -1;
         Exception? failure = null;
         // The pool adds threads too slowly for jobs that wait.
-        var threads = jobs.Take(threadsMax).Skip(1).Select(_ => new Thread(Work)).ToList();
-        threads.ForEach(thread => thread.Start());
+        var threads = OptionalThreads.Start(Math.Min(jobs.Count, threadsMax) - 1, "disk jobs", Work);
         Work();
-        threads.ForEach(thread => thread.Join());
+        foreach (var thread in threads)
+            thread.Join();
         if (failure is not null)
             ExceptionDispatchInfo.Throw(failure);
 
@@ -119,7 +140,8 @@ public sealed class PosixDisk : IDisk
 
     public void WaitForHandles(TimeSpan pause) => Thread.Sleep(pause);
 
-    public IDisposable? TryLock(string path) => Do("lock", path, () => PosixLock.TryAcquire(path));
+    public IDisposable? TryLock(string path) =>
+        Do("lock", path, () => PosixLock.TryAcquire(path)) is { } taken ? _locked.Guard(Path.GetDirectoryName(path)!, taken) : null;
 
     public long GetFreeBytes(string directory) => Do("look up the space of", directory, () => new DriveInfo(directory).AvailableFreeSpace);
 

@@ -109,7 +109,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         try
         {
             var path = Path.Combine(directory, ProbeFile);
-            Inner.Open(path, DiskOpen.OpenOrCreate).Dispose();
+            Inner.Recreate(path).Dispose();
             Inner.DeleteFile(path);
         }
         catch (IOException fault)
@@ -157,10 +157,13 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 /// <summary>Tells faults of the device from other I/O errors, such as a full disk, a missing file or too many open handles.</summary>
 public static class DeviceFault
 {
+    /// <summary>ESTALE on Linux.</summary>
+    internal const int StaleCode = 116;
+
     /// <summary>
     /// EIO, ENXIO, ENODEV, EROFS (a file system remounts itself read-only after errors), ESTALE and EUCLEAN, with their numbers on Linux.
     /// </summary>
-    private static readonly int[] Codes = [5, 6, 19, 30, 116, 117];
+    private static readonly int[] Codes = [5, 6, 19, 30, StaleCode, 117];
 
     public static bool Is(IOException fault) => Codes.Contains(fault.HResult);
 }

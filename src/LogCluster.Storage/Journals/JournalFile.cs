@@ -8,6 +8,7 @@ namespace LogCluster.Storage.Journals;
 /// </summary>
 internal sealed class JournalFile(string path)
 {
+    private const int FrameDigits = 20;
     private const string Prefix = "journal-";
 
     /// <summary>"LCJ1": the sync marker of files from earlier builds, whose names have none.</summary>
@@ -55,7 +56,8 @@ internal sealed class JournalFile(string path)
         foreach (var name in disk.ListFiles(directory).Where(name => name.StartsWith(Prefix, StringComparison.Ordinal)))
         {
             if (
-                $"{name}-{FixedSyncMarker}".Split('-') is [_, var frameText, var markerText, ..]
+                name.AsSpan().Count('-') <= 2
+                && $"{name}-{FixedSyncMarker}".Split('-') is [_, { Length: FrameDigits } frameText, var markerText, ..]
                 && long.TryParse(frameText, NumberStyles.None, CultureInfo.InvariantCulture, out var frame)
                 && int.TryParse(markerText, NumberStyles.None, CultureInfo.InvariantCulture, out var syncMarker)
             )

@@ -182,8 +182,7 @@ public sealed class LogJournal : IDisposable
     private void StartFile(string path)
     {
         Invariant.Check(_writing.IsHeldByCurrentThread);
-        var file = _disk.Open(path, DiskOpen.OpenOrCreate);
-        file.SetLength(0);
+        var file = _disk.Open(path, DiskOpen.CreateNew);
         _file?.Dispose();
         lock (_files)
         {
@@ -278,7 +277,7 @@ public sealed class LogJournal : IDisposable
         foreach (var file in files)
         {
             if (file.HasUnusedEntries)
-                _disk.Rename(file.Path, file.Path + ".damaged");
+                _disk.Rename(file.Path, _disk.UnusedPath(file.Path + ".damaged"));
             else
                 _disk.DeleteFile(file.Path);
         }

@@ -29,8 +29,7 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         var path = PathOf(table.EndOffset);
         try
         {
-            using var file = disk.Open(path, DiskOpen.OpenOrCreate);
-            file.SetLength(0);
+            using var file = disk.Recreate(path);
             file.Write(0, ProducerSnapshot.Encode(table.Producers));
         }
         catch (IOException fault) when (DiskFull.Is(fault))

@@ -9,9 +9,6 @@ internal sealed class DamagedData(IDisk disk, string directory)
 {
     private const string Suffix = ".damaged";
 
-    /// <summary>How many copies of the same offset are kept before the last one is replaced.</summary>
-    private const int CopiesMax = 100;
-
     /// <summary>
     /// Copies the file from <paramref name="position"/> on if a sound batch follows; returns the name of the copy, or null for a torn end.
     /// Throws when the copy cannot be written; the caller must then not truncate.
@@ -21,14 +18,7 @@ internal sealed class DamagedData(IDisk disk, string directory)
     {
         if (!HasSoundBatch(segment, position, fileBytes, nextOffset))
             return null;
-        var path = FreePath(nextOffset);
-        using (var copy = disk.Open(path, DiskOpen.OpenOrCreate))
-        {
-            copy.SetLength(0);
-            segment.File.CopyTo(position, fileBytes, copy);
-            copy.Flush();
-        }
-
+        var path = disk.CopyAside(segment.File, position, fileBytes, PathOf(nextOffset));
         disk.FlushDirectory(directory);
         return Path.GetFileName(path);
     }
@@ -36,19 +26,12 @@ internal sealed class DamagedData(IDisk disk, string directory)
     /// <summary>Renames the log file of a whole segment that follows the damage; returns the new name.</summary>
     public string SaveSegment(LogSegment segment)
     {
-        var path = FreePath(segment.BaseOffset);
+        var path = disk.UnusedPath(PathOf(segment.BaseOffset));
         disk.Rename(segment.Path, path);
         return Path.GetFileName(path);
     }
 
-    private string FreePath(long offset)
-    {
-        var first = new SegmentFile(directory, offset, SegmentFile.Log + Suffix).Path;
-        var path = first;
-        for (var copy = 2; disk.FileExists(path) && copy <= CopiesMax; copy++)
-            path = $"{first}.{copy}";
-        return path;
-    }
+    private string PathOf(long offset) => new SegmentFile(directory, offset, SegmentFile.Log + Suffix).Path;
 
     /// <summary>Whether a sound batch follows the damage at this position.</summary>
     public static bool HasSoundBatch(LogSegment segment, int position, int fileBytes, long nextOffset) =>

@@ -167,8 +167,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
         _storedBytes = -1;
         // A new file, as readers of this or a retired segment may still have the old one open.
         var path = Path;
-        disk.DeleteFile(path);
-        var file = disk.Open(path, DiskOpen.CreateNew);
+        var file = disk.Recreate(path);
         try
         {
             file.Write(0, entries);

@@ -65,13 +65,12 @@ internal sealed class LogSegment
         Transactions = new TransactionIndex(disk, NameOf(SegmentFile.TransactionIndex), hasTransactionIndex);
     }
 
-    /// <summary>Creates an empty log file. The index files follow when the segment is sealed.</summary>
+    /// <summary>Creates an empty log file, and throws if its name is taken. The index files follow when the segment is sealed.</summary>
     public static LogSegment Create(IDisk disk, string directory, long baseOffset, IndexSettings indexes, long nowMs, string suffix = "")
     {
         var segment = new LogSegment(disk, directory, baseOffset, indexes, 0, hasTransactionIndex: false, suffix) { CreatedMs = nowMs };
         segment.LastAppendMs = nowMs;
-        segment._file = disk.Open(segment.Path, DiskOpen.OpenOrCreate);
-        segment._file.SetLength(0);
+        segment._file = disk.Open(segment.Path, DiskOpen.CreateNew);
         segment.StartIndexes();
         return segment;
     }

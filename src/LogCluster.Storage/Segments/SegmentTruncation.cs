@@ -65,10 +65,9 @@ internal static class SegmentTruncation
     {
         // A compaction may write a .cleaned file for the same segment right now.
         var temporary = old.Path + ".tmp";
-        using (var copy = disk.Open(temporary, DiskOpen.OpenOrCreate))
+        using (var copy = disk.Recreate(temporary))
         using (var source = disk.Open(old.Path, DiskOpen.ReadOnly))
         {
-            copy.SetLength(0);
             source.CopyTo(0, sizeBytes, copy);
             copy.Flush();
             copy.CheckContent(temporary, sizeBytes, source.ChecksumOf(sizeBytes));

@@ -95,7 +95,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
             return;
         var entries = Entries;
         var from = entries.Count - _unwrittenCount;
-        using (var file = disk.Open(Path, DiskOpen.OpenOrCreate))
+        using (var file = from == 0 ? disk.Recreate(Path) : disk.Open(Path, DiskOpen.OpenOrCreate))
             file.Write((long)from * AbortedTransaction.EntryBytes, BytesOf(entries[from..]));
         _unwrittenCount = 0;
     }

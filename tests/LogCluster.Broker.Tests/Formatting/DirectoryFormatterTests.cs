@@ -87,7 +87,7 @@ public sealed class DirectoryFormatterTests
         Format(new FormatRequest(Cluster, Two));
         Assert.Equal("3Db5QLSqSZieL3rJBUUegA", MetaProperties.Read(_disk, "/d")!.DirectoryId.ToString());
         Assert.Equal(
-            ["CONTROLLER://one:24093", "CONTROLLER://::1:24193"],
+            ["CONTROLLER://one:24093", "CONTROLLER://[::1]:24193"],
             Voters()!.Voters!.Voters.Select(voter => voter.Endpoints[0].ToString())
         );
     }
@@ -145,6 +145,16 @@ public sealed class DirectoryFormatterTests
             StringComparison.Ordinal
         );
         Assert.Equal(before, _disk.ChangeCount);
+    }
+
+    [Fact]
+    public void A_snapshot_without_a_log_is_not_deleted()
+    {
+        const string Snapshot = MetadataDirectory + "/00000000000000004711-0000000003.checkpoint";
+        _disk.CreateDirectory(MetadataDirectory);
+        _disk.Open(Snapshot, Storage.Disk.DiskOpen.CreateNew).Dispose();
+        Assert.Throws<InvalidDataException>(() => Format(new FormatRequest(Cluster, IsStandalone: true)));
+        Assert.True(_disk.FileExists(Snapshot));
     }
 
     [Fact]

@@ -50,7 +50,7 @@ public sealed class ReplacedDiskTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Without_a_metadata_log_an_only_replica_stays_offline_if_the_node_has_other_logs(bool hasOtherLogs)
+    public void An_only_replica_stays_offline_even_on_a_node_that_looks_new(bool hasOtherLogs)
     {
         if (hasOtherLogs)
             Run(Placed(Absent, leader: 2));
@@ -63,7 +63,7 @@ public sealed class ReplacedDiskTests
             Leader = -1,
             Directories = [Absent],
         };
-        Run(only, table => Assert.Equal(hasOtherLogs, table.IsUnavailable(Topic, 1)));
+        Run(only, table => Assert.True(table.IsUnavailable(Topic, 1)));
     }
 
     private static void Append(PartitionTable table) =>

@@ -3,6 +3,7 @@ using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
 using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Cli.Commands.Files;
 
@@ -135,7 +136,7 @@ internal static class LogVerifyCommand
         }
 
         var bytes = paths.Sum(path =>
-            Directory.EnumerateFiles(path, "*.log", SearchOption.AllDirectories).Sum(file => new FileInfo(file).Length)
+            Directory.EnumerateFiles(path, "*.log", SearchOption.AllDirectories).Sum(file => PosixDisk.Instance.Stat(file).LengthBytes)
         );
         using var progress = Progress.Start("bytes verified", bytes);
         var report = new VerifyReport(progress.Add);

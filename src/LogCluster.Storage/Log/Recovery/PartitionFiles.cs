@@ -1,3 +1,4 @@
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -5,6 +6,13 @@ namespace LogCluster.Storage;
 /// <summary>The files of a partition directory, after changes that a crash interrupted were completed or undone.</summary>
 internal sealed class PartitionFiles
 {
+    private static readonly string[] NamesWithoutOffset =
+    [
+        LeaderEpochCheckpoint.FileName,
+        PartitionMetadata.FileName,
+        TransactionIndexChecksums.FileName,
+    ];
+
     private readonly HashSet<string> _names;
 
     private PartitionFiles(IReadOnlyList<string> names)
@@ -41,17 +49,17 @@ internal sealed class PartitionFiles
     /// </summary>
     public static PartitionFiles CleanUp(IDisk disk, string directory)
     {
-        var names = disk.ListFiles(directory);
+        var names = ListOwn(disk, directory);
         if (OldMessageSets.Find(disk, directory, names) is { } old)
             throw OldFormat(Path.Combine(directory, old));
         if (!FinishSwaps(disk, directory, names) && !names.Any(IsLeftover))
             return new PartitionFiles(names);
-        foreach (var name in disk.ListFiles(directory).Where(IsLeftover))
+        foreach (var name in ListOwn(disk, directory).Where(IsLeftover))
             disk.DeleteFile(Path.Combine(directory, name));
-        var left = disk.ListFiles(directory).ToHashSet(StringComparer.Ordinal);
+        var left = ListOwn(disk, directory).ToHashSet(StringComparer.Ordinal);
         foreach (var orphan in left.Where(name => IsOrphan(left, name)))
             disk.DeleteFile(Path.Combine(directory, orphan));
-        return new PartitionFiles(disk.ListFiles(directory));
+        return new PartitionFiles(ListOwn(disk, directory));
     }
 
     public static IOException OldFormat(string path) =>
@@ -59,6 +67,15 @@ internal sealed class PartitionFiles
             $"{path} has messages of an old format (magic 0 or 1), which only Kafka can read. The log stays unchanged; "
                 + "let Kafka copy its records to a new topic."
         );
+
+    /// <summary>Leaves out the files of people and of other programs, whatever their suffix is.</summary>
+    private static List<string> ListOwn(IDisk disk, string directory) =>
+        [
+            .. disk.ListFiles(directory)
+                .Where(name =>
+                    OffsetOf(name) != long.MaxValue || NamesWithoutOffset.Any(own => name.StartsWith(own, StringComparison.Ordinal))
+                ),
+        ];
 
     private static bool IsLeftover(string name) =>
         name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal)

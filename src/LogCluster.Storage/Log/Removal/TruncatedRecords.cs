@@ -15,31 +15,39 @@ public static class TruncatedRecords
     /// </summary>
     public static void Save(PartitionLog log, long offset)
     {
-        foreach (var segment in log.View.Segments[Math.Max(log.View.IndexOf(offset), 0)..])
+        var copies = new List<string>();
+        try
         {
-            if (!segment.TryLease())
-                throw new IOException($"{segment.Path} was replaced while its records were saved.");
-            try
+            foreach (var segment in log.View.Segments[Math.Max(log.View.IndexOf(offset), 0)..])
             {
-                Save(log, segment, Math.Max(offset, segment.BaseOffset));
+                if (Save(log, segment, Math.Max(offset, segment.BaseOffset)) is { } copy)
+                    copies.Add(copy);
             }
-            finally
-            {
-                segment.Release();
-            }
-        }
 
-        log.Disk.FlushDirectory(log.Directory);
+            log.Disk.FlushDirectory(log.Directory);
+        }
+        catch (IOException fault) when (!DeviceFault.Is(fault))
+        {
+            // The log keeps its records, and the retry copies them again.
+            copies.ForEach(log.Disk.DeleteFile);
+            throw;
+        }
     }
 
-    private static void Save(PartitionLog log, LogSegment segment, long offset)
+    /// <summary>Returns the path of the copy; null if the segment has no batch from this offset on.</summary>
+    private static string? Save(PartitionLog log, LogSegment segment, long offset)
     {
-        var position = SegmentTruncation.FindEnd(segment, offset).Position;
-        if (position >= segment.SizeBytes)
-            return;
-        using var copy = log.Disk.Open(new SegmentFile(log.Directory, offset, Extension).Path, DiskOpen.OpenOrCreate);
-        copy.SetLength(0);
-        segment.File.CopyTo(position, segment.SizeBytes, copy);
-        copy.Flush();
+        if (!segment.TryLease())
+            throw new IOException($"{segment.Path} was replaced while its records were saved.");
+        try
+        {
+            var position = SegmentTruncation.FindEnd(segment, offset).Position;
+            var path = new SegmentFile(log.Directory, offset, Extension).Path;
+            return position < segment.SizeBytes ? log.Disk.CopyAside(segment.File, position, segment.SizeBytes, path) : null;
+        }
+        finally
+        {
+            segment.Release();
+        }
     }
 }
