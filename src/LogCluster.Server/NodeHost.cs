@@ -28,6 +28,7 @@ internal static class NodeHost
         using var signals = new StopSignals();
         try
         {
+            PoolThreads.Reserve();
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
             await using var http = HttpSide.Create(config, log);

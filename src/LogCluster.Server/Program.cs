@@ -36,6 +36,7 @@ internal static class Program
         }
 
         var dev = commandLine.Dev;
+        using var streams = commandLine.Command == "serve" || dev is not null ? new StandardStreams() : null;
         if (dev?.FindConflict() is { } conflict)
         {
             Console.Error.WriteLine(conflict);
@@ -61,6 +62,7 @@ internal static class Program
         {
             var log = await logging;
             log.Format = config.LogFormat!;
+            streams!.ReportTo(log.Loggers);
             EnvironmentSettings.LogIgnored(Environment.GetEnvironmentVariables(), log.Loggers);
             return await NodeHost.RunAsync(Container.Adapt(config, log.Loggers), log, dev?.Advice);
         }

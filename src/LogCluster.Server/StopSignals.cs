@@ -4,12 +4,16 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Server;
 
 /// <summary>
-/// Handles SIGTERM, SIGINT and SIGHUP, as Kafka does, from the start of the process. Disposing restores the default actions.
+/// Handles SIGTERM, SIGINT and SIGHUP, as Kafka does, from the start of the process. Disposing restores the default actions. A process
+/// has only one, and registers no other signals.
 /// </summary>
-internal sealed class StopSignals : IDisposable
+internal sealed partial class StopSignals : IDisposable
 {
     /// <summary>A terminal and a supervisor may deliver the same request twice. Later signals count as a second request.</summary>
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly PosixSignal[] Handled = [PosixSignal.SIGTERM, PosixSignal.SIGINT, PosixSignal.SIGHUP];
+    private static StopSignals? _current;
 
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _second = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -19,8 +23,8 @@ internal sealed class StopSignals : IDisposable
 
     public StopSignals()
     {
-        PosixSignal[] signals = [PosixSignal.SIGTERM, PosixSignal.SIGINT, PosixSignal.SIGHUP];
-        _registrations = [.. signals.Select(signal => PosixSignalRegistration.Create(signal, Handle))];
+        _registrations = [.. Handled.Select(signal => PosixSignalRegistration.Create(signal, Handle))];
+        HandleWithoutNewThread(this);
     }
 
     public Task First => _first.Task;
@@ -31,6 +35,38 @@ internal sealed class StopSignals : IDisposable
     {
         // The default action would end the process without closing the logs.
         context.Cancel = true;
+        OnSignal();
+    }
+
+    /// <summary>
+    /// The runtime starts a thread for each SIGTERM, and aborts the process if the host refuses it. So this takes the signals from the
+    /// runtime's native library, on the thread that waits for them. No public API does that.
+    /// </summary>
+    private static unsafe void HandleWithoutNewThread(StopSignals signals)
+    {
+        _current = signals;
+        try
+        {
+            SetSignalHandler(&OnNativeSignal);
+        }
+        catch (TypeLoadException)
+        {
+            // Another runtime lacks the function. The registrations then handle the signals.
+        }
+    }
+
+    /// <summary>Returns 1 to cancel the default action.</summary>
+    [UnmanagedCallersOnly]
+    private static int OnNativeSignal(int number, int signal)
+    {
+        if (!Handled.Contains((PosixSignal)signal))
+            return 0;
+        _current!.OnSignal();
+        return 1;
+    }
+
+    private void OnSignal()
+    {
         if (Interlocked.CompareExchange(ref _firstAt, Stopwatch.GetTimestamp(), 0) is var firstAt && firstAt == 0)
             _first.TrySetResult();
         else if (Stopwatch.GetElapsedTime(firstAt) > RepeatInterval)
@@ -42,4 +78,7 @@ internal sealed class StopSignals : IDisposable
         foreach (var registration in _registrations)
             registration.Dispose();
     }
+
+    [LibraryImport("libSystem.Native", EntryPoint = "SystemNative_SetPosixSignalHandler")]
+    private static unsafe partial void SetSignalHandler(delegate* unmanaged<int, int, int> handler);
 }

@@ -74,7 +74,7 @@ internal sealed class ControllerTakeover(
         try
         {
             // No handshake and no login: the probe sends nothing, and a refused login must not fence a broker that runs.
-            (await runtime.Network.ConnectAsync(address, deadline.Token)).Dispose();
+            (await runtime.Network.ForControllers().ConnectAsync(address, deadline.Token)).Dispose();
         }
         catch (OperationCanceledException)
         {

@@ -30,8 +30,20 @@ internal static partial class Container
             return config;
         if (!config.IsGiven("advertised.listeners"))
             LogAddressesAssumed(LoggerOf(logging));
-        var forwarders = NetworkInterface.GetAllNetworkInterfaces().SelectMany(ForwardersOf);
-        return config with { PortForwarders = [.. DesktopHosts, .. forwarders.Select(address => address.ToString())] };
+        return config with { PortForwarders = [.. DesktopHosts, .. Forwarders().Select(address => address.ToString())] };
+    }
+
+    private static List<IPAddress> Forwarders()
+    {
+        try
+        {
+            return [.. NetworkInterface.GetAllNetworkInterfaces().SelectMany(ForwardersOf)];
+        }
+        catch (Exception e) when (e is NetworkInformationException or IOException or UnauthorizedAccessException)
+        {
+            // A sandbox may refuse netlink sockets, or hide /sys. Clients of the host then need advertised.listeners.
+            return [];
+        }
     }
 
     /// <summary>

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 namespace LogCluster.Server.Logging;
 
 /// <summary>
-/// The node's log on standard output. A thread of its own writes it, so that a slow terminal does not slow the node; one that takes nothing
-/// loses lines. Disposing writes the last lines.
+/// The node's log on standard output. Create it after the <see cref="StandardStreams"/>, which keep a slow or broken output from
+/// stopping the node. Disposing hands the last lines to them.
 /// </summary>
 internal sealed class ConsoleLog : IDisposable
 {

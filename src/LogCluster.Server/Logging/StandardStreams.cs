@@ -1,0 +1,93 @@
+using System.Runtime.InteropServices;
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Node.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Server.Logging;
+
+/// <summary>
+/// Puts an <see cref="OutputQueue"/> behind <see cref="Console.Out"/> and <see cref="Console.Error"/>. So a full disk, a full pipe or a
+/// closed descriptor costs lines, but never the node. Create it before any file is opened, and dispose it last.
+/// </summary>
+internal sealed partial class StandardStreams : IDisposable
+{
+    private const int OutputDescriptor = 1;
+    private const int ErrorDescriptor = 2;
+    private const int GetDescriptorFlags = 1;
+    private const int ReadWrite = 2;
+    private const int Interrupted = 4;
+    private const int WouldBlock = 11;
+    private const int RetryMs = 20;
+
+    private readonly OutputQueue _output = QueueOf(OutputDescriptor);
+    private readonly OutputQueue _errors = QueueOf(ErrorDescriptor);
+
+    public StandardStreams()
+    {
+        OccupyClosedDescriptors();
+        Console.SetOut(_output);
+        Console.SetError(_errors);
+    }
+
+    /// <summary>Lets the log say how many of its lines were lost.</summary>
+    public void ReportTo(ILoggerFactory logging)
+    {
+        var logger = logging.CreateLogger(LogLevels.NameOf(LogArea.Node));
+        _output.Lost = count => LogOutputLost(logger, count);
+    }
+
+    /// <summary>The runtime may reuse the number of a closed descriptor. Its own have FD_CLOEXEC, and inherited ones cannot.</summary>
+    private static OutputQueue QueueOf(int descriptor) =>
+        Control(descriptor, GetDescriptorFlags) == 0 ? new(text => TryWrite(descriptor, text)) : new(_ => false);
+
+    /// <summary>Otherwise a segment could get such a number, and the runtime would write the report of a crash into it.</summary>
+    private static void OccupyClosedDescriptors()
+    {
+        for (var descriptor = 0; descriptor <= ErrorDescriptor; descriptor++)
+        {
+            // The system gives out the lowest free number.
+            if (Control(descriptor, GetDescriptorFlags) < 0)
+                _ = Open("/dev/null", ReadWrite);
+        }
+    }
+
+    /// <summary>The streams of <see cref="Console"/> would hold the lock of <see cref="Console.Out"/> while a pipe is full.</summary>
+    private static bool TryWrite(int descriptor, string text)
+    {
+        for (ReadOnlySpan<byte> rest = Encoding.UTF8.GetBytes(text); !rest.IsEmpty; )
+        {
+            var written = (int)Write(descriptor, rest, rest.Length);
+            if (written > 0)
+                rest = rest[written..];
+            else if (Marshal.GetLastPInvokeError() is Interrupted or WouldBlock)
+                Thread.Sleep(RetryMs);
+            else
+                return false;
+        }
+
+        return true;
+    }
+
+    public void Dispose()
+    {
+        _output.Dispose();
+        _errors.Dispose();
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.OutputLost,
+        Level = LogLevel.Warning,
+        Message = "{Count} lines of this log are lost, because standard output did not take them"
+    )]
+    private static partial void LogOutputLost(ILogger logger, long count);
+
+    [LibraryImport("libc", EntryPoint = "write", SetLastError = true)]
+    private static partial nint Write(int descriptor, ReadOnlySpan<byte> bytes, nint length);
+
+    [LibraryImport("libc", EntryPoint = "fcntl")]
+    private static partial int Control(int descriptor, int command);
+
+    [LibraryImport("libc", EntryPoint = "open", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Open(string path, int flags);
+}

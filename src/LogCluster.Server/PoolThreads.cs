@@ -1,0 +1,80 @@
+using LogCluster.Core.Waiting;
+
+namespace LogCluster.Server;
+
+/// <summary>
+/// Keeps the thread pool from asking for a thread that the host refuses, because the runtime then aborts the process.
+/// <para>
+/// The pool's maximum is the number of threads that it has, and they never end (<c>NodeProgram.props</c>). When work waits although all of
+/// them are busy, as behind a disk that hangs, a watcher tries whether the host allows threads. Only then it lets the pool start more.
+/// </para>
+/// </summary>
+internal static class PoolThreads
+{
+    /// <summary>The pool begins with a thread for each processor up to this number, and <see cref="Step"/> more for flushes.</summary>
+    private const int ProcessorsMax = 16;
+
+    /// <summary>The pool grows by so many threads at a time.</summary>
+    private const int Step = 4;
+
+    /// <summary>The recovery of logs blocks one thread, and a signal needs another.</summary>
+    private const int CountMin = 2;
+
+    /// <summary>The host must allow so many more: the event loops, or other processes, may start threads right after the trial.</summary>
+    private const int Headroom = 8;
+
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Starts the threads of the pool, and the watcher. Call it once, before the node starts.</summary>
+    public static void Reserve()
+    {
+        var working = Math.Min(Environment.ProcessorCount, ProcessorsMax);
+        var count = Math.Max(CountMin, ThreadPool.ThreadCount + CountAllowed(working + Step - ThreadPool.ThreadCount));
+        working = Math.Min(working, count);
+        GrowTo(count, working);
+        // A lower maximum also lowers the number of threads that the pool wakes. The others sleep until it needs them.
+        ThreadPool.SetMaxThreads(working, 1);
+        ThreadPool.SetMaxThreads(count, 1);
+        OptionalThreads.Start(1, "pool watcher", () => Watch(working));
+    }
+
+    private static void Watch(int working)
+    {
+        for (var wasShort = false; ; Thread.Sleep(WatchInterval))
+        {
+            ThreadPool.GetAvailableThreads(out var idle, out _);
+            var isShort = idle == 0 && ThreadPool.PendingWorkItemCount > 0;
+            if (isShort && wasShort)
+                GrowTo(ThreadPool.ThreadCount + CountAllowed(Step), working);
+            wasShort = isShort;
+        }
+    }
+
+    /// <summary>Finds out by trial how many of these threads the host allows.</summary>
+    private static int CountAllowed(int wanted)
+    {
+        using var release = new ManualResetEventSlim(false, spinCount: 0);
+        var trial = OptionalThreads.Start(wanted + Headroom, "trial", release.Wait);
+        release.Set();
+        foreach (var thread in trial)
+            thread.Join();
+        return Math.Max(0, trial.Count - Headroom);
+    }
+
+    /// <summary>Below its minimum the pool starts a thread for work that waits. So this keeps each thread busy until all exist.</summary>
+    private static void GrowTo(int count, int working)
+    {
+        ThreadPool.SetMinThreads(working, 1);
+        ThreadPool.SetMaxThreads(count, 1);
+        if (ThreadPool.ThreadCount >= count)
+            return;
+        ThreadPool.SetMinThreads(count, 1);
+        for (var i = 0; i < count; i++)
+            ThreadPool.UnsafeQueueUserWorkItem(_ => WaitForAll(), null);
+        WaitForAll();
+        ThreadPool.SetMinThreads(working, 1);
+
+        // The timeout is for a runtime whose settings fix the size of the pool.
+        void WaitForAll() => SpinWait.SpinUntil(() => ThreadPool.ThreadCount >= count, WatchInterval);
+    }
+}

@@ -1,0 +1,55 @@
+namespace LogCluster.Interop.Nodes;
+
+/// <summary>Trouble of the host that concerns no record costs neither the service nor a clean stop.</summary>
+public sealed class TroubledHostTests : IDisposable
+{
+    /// <summary>If idle threads of the pool may end, they do so at once.</summary>
+    private const string ShortIdleTime = "DOTNET_ThreadPool_ThreadTimeoutMs=1";
+
+    private readonly string _folder = Directory.CreateTempSubdirectory("logcluster-host-").FullName;
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+
+    [Theory]
+    [InlineData("exec >/dev/full 2>&1")]
+    [InlineData("exec <&- >&- 2>&-")]
+    [InlineData("mkfifo pipe; exec 3<>pipe; dd if=/dev/zero of=pipe oflag=nonblock; exec >&3 2>&3")]
+    public async Task A_node_needs_no_output(string redirection)
+    {
+        await using var node = BrokerProcess.CreateThrough(["sh", "-c", $"cd {_folder}; {redirection}; exec \"$@\"", "sh"]);
+        _ = node.Launch();
+        await ServeAndStopAsync(node);
+    }
+
+    [Theory]
+    [InlineData("pthread_create")]
+    [InlineData("syncfs", "fdatasync")]
+    public async Task A_node_goes_on_when_the_host_refuses_calls(params string[] calls)
+    {
+        var library = Path.Combine(_folder, "troubled-host.so");
+        var source = Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/Nodes/troubled-host.c");
+        await new Tool("cc", "-shared", "-fPIC", "-o", library, source).RunAsync();
+        await using var node = BrokerProcess.CreateThrough(["env", $"LD_PRELOAD={library}", $"TROUBLES={_folder}", ShortIdleTime]);
+        await node.StartAgainAsync();
+        foreach (var call in calls)
+            await File.WriteAllTextAsync(Path.Combine(_folder, call), "");
+        await ServeAndStopAsync(node);
+    }
+
+    private static async Task ServeAndStopAsync(BrokerProcess node)
+    {
+        using (var producer = StockClient.Producer(node.Bootstrap))
+        {
+            var sent = Task.WhenAll(
+                Enumerable.Range(0, 20).Select(number => producer.ProduceAsync($"t{number}", new() { Value = "served" }))
+            );
+            await Task.WhenAny(sent, node.EndAsync());
+            Assert.False(node.HasEnded, string.Join('\n', node.Lines));
+            await sent;
+        }
+
+        Assert.Equal(["served"], StockClient.Values(node.Bootstrap, "t0", 1));
+        Assert.Equal(0, (await node.TerminateAsync().WaitAsync(Wait.Patience)).ExitCode);
+        Assert.True(File.Exists(Path.Combine(node.DataDirectory, ".kafka_cleanshutdown")));
+    }
+}
