@@ -1,3 +1,4 @@
+using LogCluster.Networking;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Connections;
@@ -41,7 +42,7 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
     public IReadOnlyList<Shared.VoterListener> ListenersOf(int node) => response.Nodes.Find(known => known.NodeId == node)?.Listeners ?? [];
 
     public List<string> EndpointsOf(int node) =>
-        [.. ListenersOf(node).Select(listener => $"{listener.Name}://{listener.Host}:{listener.Port}")];
+        [.. ListenersOf(node).Select(listener => $"{listener.Name}://{new PeerAddress(listener.Host, listener.Port)}")];
 
     public static DescribeQuorumRequest Request =>
         new() { Topics = [new() { TopicName = MetadataTopic, Partitions = [new() { PartitionIndex = 0 }] }] };

@@ -31,7 +31,14 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     public HttpClient OpenHttps(string host)
     {
         var tls = Read(settings => new TlsContext(settings, TimeProvider.System));
-        var http = new HttpClient(new SocketsHttpHandler { SslOptions = tls.OptionsFor(host), AllowAutoRedirect = false });
+        var http = new HttpClient(
+            new SocketsHttpHandler
+            {
+                SslOptions = tls.OptionsFor(host),
+                AllowAutoRedirect = false,
+                UseProxy = false,
+            }
+        );
         if (ReadSecurity().Sasl?.Account is var (user, password))
             http.DefaultRequestHeaders.Authorization = new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user}:{password}")));
         return http;

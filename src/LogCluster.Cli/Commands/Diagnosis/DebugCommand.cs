@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -71,12 +72,12 @@ internal static class DebugBundleCommand
     {
         if (File.Exists(path))
             throw new LogctlException($"{path} already exists. Name another file: logctl debug bundle FILE");
-        var unfinished = $"{path}.part";
+        var unfinished = PosixDisk.Instance.UnusedPath($"{path}.part");
         try
         {
             int missing;
             // Fails before the first request if the file cannot be written.
-            await using (var target = new FileStream(unfinished, FileMode.Create))
+            await using (var target = new FileStream(unfinished, FileMode.CreateNew))
                 missing = await CollectAsync(context, target);
 
             File.Move(unfinished, path);

@@ -1,7 +1,9 @@
+using System.Globalization;
 using System.Net;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
+using LogCluster.Networking;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -41,21 +43,18 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
         listener = listener.Split("://")[^1];
         var colon = listener.LastIndexOf(':');
         // A node that listens on all addresses is reached like its other listeners.
-        var target = listener[..Math.Max(colon, 0)] is "" or "0.0.0.0" or "[::]" or "*" ? host : listener[..colon];
-        var isLoopback =
-            target == "localhost" || (IPAddress.TryParse(target.Trim('[', ']'), out var address) && IPAddress.IsLoopback(address));
-        // A password travels only over TLS.
-        using var http = hasTls ? cluster.OpenHttps(target) : new HttpClient();
+        var target = listener[..Math.Max(colon, 0)] is "" or "0.0.0.0" or "[::]" or "*" ? host : listener[..colon].Trim('[', ']');
+        var isLoopback = target == "localhost" || (IPAddress.TryParse(target, out var address) && IPAddress.IsLoopback(address));
+        var authority = new PeerAddress(target, int.Parse(listener.AsSpan(colon + 1), CultureInfo.InvariantCulture));
+        // A password travels only over TLS. No proxy is needed: this command has just reached the node without one.
+        using var http = hasTls ? cluster.OpenHttps(target) : new HttpClient(new SocketsHttpHandler { UseProxy = false });
         http.Timeout = Patience;
         foreach (var (file, page) in Pages)
         {
             try
             {
                 // A node that is not ready says why with status 503.
-                using var response = await http.GetAsync(
-                    new Uri($"{(hasTls ? "https" : "http")}://{target}:{listener[(colon + 1)..]}/{page}"),
-                    cancellation
-                );
+                using var response = await http.GetAsync(new Uri($"{(hasTls ? "https" : "http")}://{authority}/{page}"), cancellation);
                 if (
                     isLoopback
                     && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal))
@@ -63,7 +62,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
                     throw new HttpRequestException("Another program responds.");
                 bundle.Add($"nodes/{node}/{file}", await response.Content.ReadAsStringAsync(cancellation));
             }
-            catch (HttpRequestException) when (isLoopback)
+            catch (HttpRequestException e) when (isLoopback && e.HttpRequestError != HttpRequestError.SecureConnectionError)
             {
                 bundle.AddMissing(all, $"its {ListenerKey}, {listener}, responds on its own machine only. Run this command there, too.");
                 return;
