@@ -169,7 +169,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             state,
             runtime.NowMs
         );
-        log.Close(runtime.NowMs);
+        log.Close();
     }
 
     [LoggerMessage(

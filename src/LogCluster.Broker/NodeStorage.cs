@@ -225,7 +225,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     public void Close(long brokerEpoch)
     {
         StopLoops();
-        Directories.Close(brokerEpoch, _runtime.NowMs);
+        Directories.Close(brokerEpoch);
     }
 
     /// <summary>Closes everything as it is. The next start recovers the logs.</summary>

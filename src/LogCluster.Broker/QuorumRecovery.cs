@@ -66,7 +66,7 @@ public static class QuorumRecovery
             leap.Select(MetadataRecordCodec.Write),
             nowMs
         );
-        log.Close(nowMs);
+        log.Close();
         return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, run this there "
             + $"with --follow --execute: it then copies the metadata from node {settings.Self}.\n"
             + "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n"

@@ -53,7 +53,7 @@ public sealed class FoundBySeedsTests
         disk.Crash(SimulatedDiskCrash.ProcessKill);
 
         log = Open(disk, Unflushed);
-        log.Flush(NowMs);
+        log.Flush();
         disk.Crash(SimulatedDiskCrash.PowerLoss);
         var reopened = Open(disk, Unflushed, log.RecoveryPoint);
 
@@ -90,7 +90,7 @@ public sealed class FoundBySeedsTests
             var log = Open(disk, Unflushed);
             for (var sequence = 0; sequence < BatchCount; sequence++)
                 Append(log, sequence, leaderEpoch: sequence / 2);
-            log.Flush(NowMs);
+            log.Flush();
             disk.Crash(SimulatedDiskCrash.ProcessKill);
             disk.DeleteFile($"{Directory}/{LeaderEpochCheckpoint.FileName}");
             disk.Faults.CrashIn = crashIn;
@@ -130,12 +130,12 @@ public sealed class FoundBySeedsTests
         foreach (var log in logs)
         {
             Append(log, sequence: 0);
-            log.Flush(NowMs);
+            log.Flush();
         }
 
         directory.WriteCheckpoints();
         directory.WriteHighWatermarks(logs.Select(log => KeyValuePair.Create(log.Partition, log.LogEndOffset)));
-        directory.Delete(name, NowMs);
+        directory.Delete(name);
         Append(directory.GetOrCreate(name, new Uuid(3), Unflushed, NowMs), sequence: 0);
 
         Assert.Equal([KeyValuePair.Create(kept, 1L)], OffsetCheckpoint.Read(disk, $"{Directory}/{OffsetCheckpoint.RecoveryPointFile}"));

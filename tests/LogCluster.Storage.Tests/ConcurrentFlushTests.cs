@@ -20,7 +20,7 @@ public sealed class ConcurrentFlushTests
         var log = Open(slow);
         Append(log);
         log.Roll(0);
-        var first = Task.Run(() => log.Flush(0));
+        var first = Task.Run(() => log.Flush());
         slow.Begun.Wait();
         Append(log);
         var second = await FlushUntilBlockedAsync(log);
@@ -38,7 +38,7 @@ public sealed class ConcurrentFlushTests
         using var slow = new SlowDisk(_disk, FirstSegment);
         var log = Open(slow);
         Append(log);
-        var first = Task.Run(() => log.Flush(0));
+        var first = Task.Run(() => log.Flush());
         slow.Begun.Wait();
         Append(log);
         var second = await FlushUntilBlockedAsync(log);
@@ -57,7 +57,7 @@ public sealed class ConcurrentFlushTests
         var log = Open(slow);
         Append(log);
         log.Roll(0);
-        var flush = Task.Run(() => log.Flush(0));
+        var flush = Task.Run(() => log.Flush());
         slow.Begun.Wait();
         log.TruncateFullyAndStartAt(5, 0);
         slow.Resume();
@@ -75,7 +75,7 @@ public sealed class ConcurrentFlushTests
         var log = Open(slow);
         Append(log);
         log.Roll(0);
-        await AppendDuringAsync(slow, log, () => log.Flush(0));
+        await AppendDuringAsync(slow, log, () => log.Flush());
         Assert.Equal(1, log.RecoveryPoint);
     }
 
@@ -99,7 +99,7 @@ public sealed class ConcurrentFlushTests
         var flush = Task.Run(() =>
         {
             Volatile.Write(ref thread, Thread.CurrentThread);
-            log.Flush(0);
+            log.Flush();
         });
         await Wait.UntilAsync(() => flush.IsCompleted || Volatile.Read(ref thread)?.ThreadState.HasFlag(ThreadState.WaitSleepJoin) == true);
         return flush;

@@ -50,7 +50,7 @@ public sealed class ConcurrentReadTests : IDisposable
         Assert.True(_reads >= 1000, $"only {_reads} reads");
         log.Retention.PurgeDeleted(long.MaxValue);
         Assert.DoesNotContain(Directory.GetFiles(_directory), name => name.EndsWith(".deleted", StringComparison.Ordinal));
-        log.Close(0);
+        log.Close();
     }
 
     private static void Write(PartitionLog log, Random random, int steps)
@@ -70,7 +70,7 @@ public sealed class ConcurrentReadTests : IDisposable
                     log.Retention.PurgeDeleted(i);
                     break;
                 case 3 when random.Next(5) == 0:
-                    log.Flush(i);
+                    log.Flush();
                     break;
                 default:
                     Assert.True(

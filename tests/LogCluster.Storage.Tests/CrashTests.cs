@@ -69,7 +69,7 @@ public sealed class CrashTests
             Open();
             for (var step = 0; step < 100; step++)
                 Step();
-            _directory!.Close(1, _nowMs);
+            _directory!.Close(1);
             _flushedOffset = _model.LogEndOffset;
             return _disk.ChangeCount - _changesBefore;
         }
@@ -86,7 +86,7 @@ public sealed class CrashTests
             switch (_random.Next(24))
             {
                 case 0:
-                    _log!.Flush(_nowMs);
+                    _log!.Flush();
                     _flushedOffset = _model.LogEndOffset;
                     break;
                 case 1:
@@ -108,7 +108,7 @@ public sealed class CrashTests
                     _log!.Roll(_nowMs);
                     break;
                 case 5:
-                    _directory!.Close(1, _nowMs);
+                    _directory!.Close(1);
                     _flushedOffset = _model.LogEndOffset;
                     Open();
                     Resync();
@@ -155,7 +155,7 @@ public sealed class CrashTests
             RecoverAndCheck();
             for (var step = 0; step < 10; step++)
                 Step();
-            _directory!.Close(1, _nowMs);
+            _directory!.Close(1);
             Open();
             Assert.True(_directory.WasCleanlyClosed);
             _model.LogStartOffset = _log!.LogStartOffset;

@@ -51,7 +51,7 @@ public sealed class DamageTests
     {
         for (var i = 0; i < newerBefore; i++)
             _test.Append();
-        _test.Log.Close(_test.NowMs);
+        _test.Log.Close();
         using (var file = _test.Disk.Open(LogFile, DiskOpen.Existing))
             file.Write(file.Length, OldMessages);
         var (names, content) = (_test.Files, _test.Disk.ReadAllBytes(LogFile));
@@ -130,7 +130,7 @@ public sealed class DamageTests
     {
         for (var i = 0; i < 3; i++)
             _test.Append();
-        _test.Log.Close(0);
+        _test.Log.Close();
         var log = PartitionLog.Open(
             _test.Disk,
             TestLog.Directory,
@@ -147,7 +147,7 @@ public sealed class DamageTests
         var test = new TestLog(TestLog.Small with { RetentionMs = 10_000 });
         for (var i = 0; i < 30; i++)
             test.Append();
-        test.Log.Close(test.NowMs);
+        test.Log.Close();
         var index = $"{TestLog.Directory}/00000000000000000000.timeindex";
         var lastEntry = test.Disk.Stat(index).LengthBytes - 12;
         // The largest timestamp of the segment is now decades ago.

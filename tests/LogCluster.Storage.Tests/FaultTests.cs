@@ -69,11 +69,11 @@ public sealed class FaultTests
     {
         _test.Append();
         _test.Disk.Faults.FailFlushIn = 1;
-        Assert.Throws<IOException>(() => _test.Log.Flush(_test.NowMs));
+        Assert.Throws<IOException>(() => _test.Log.Flush());
         Assert.True(_test.Log.IsFailed);
         Assert.Equal(0, _test.Log.RecoveryPoint);
         Assert.Equal(ErrorCode.KafkaStorageError, _test.Append().Error);
-        Assert.Throws<IOException>(() => _test.Log.Flush(_test.NowMs));
+        Assert.Throws<IOException>(() => _test.Log.Flush());
         Assert.Single(_test.ReadAll());
         _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
         Assert.Equal(1, _test.Append().BaseOffset);
@@ -124,7 +124,7 @@ public sealed class FaultTests
             _test.Append();
         }
 
-        _test.Log.Flush(_test.NowMs);
+        _test.Log.Flush();
         for (var offset = 0; offset < 12; offset++)
             _test.Disk.CorruptByte($"{TestLog.Directory}/00000000000000000000{extension}", offset, 0xff);
         _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
@@ -138,7 +138,7 @@ public sealed class FaultTests
     {
         for (var i = 0; i < 30; i++)
             _test.Append();
-        _test.Log.Close(_test.NowMs);
+        _test.Log.Close();
         for (var entry = 0; entry < 2; entry++)
             _test.Disk.CorruptByte($"{TestLog.Directory}/00000000000000000000.index", entry * 8 + 7, 0x0f);
         _test.Disk.Crash(SimulatedDiskCrash.ProcessKill);

@@ -86,7 +86,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
             Assert.True(log.AppendAsLeader(batch, new LeaderEpoch(i / 100), producer.OriginOf(batch), TestBatch.StartMs).Succeeded);
             if (compacts && i % 100 == 80)
             {
-                log.Flush(TestBatch.StartMs);
+                log.Flush();
                 log.OnHighWatermarkAdvanced(log.LogEndOffset);
                 Assert.True(
                     new LogCompaction(
@@ -108,7 +108,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
                 each.Resync(log);
         }
 
-        log.Close(TestBatch.StartMs);
+        log.Close();
     }
 
     public void Dispose() => Directory.Delete(Path.GetDirectoryName(_directory)!, recursive: true);

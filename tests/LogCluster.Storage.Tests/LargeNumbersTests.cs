@@ -111,7 +111,7 @@ public sealed class LargeNumbersTests
             test.Log.Roll(test.NowMs);
         }
 
-        test.Log.Close(test.NowMs);
+        test.Log.Close();
         var disk = new CountingDisk(test.Disk);
         return (test, disk, Open(new BoundedDisk(disk, OpenFilesMax), config, isClean: true));
     }

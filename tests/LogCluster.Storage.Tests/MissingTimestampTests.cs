@@ -34,7 +34,7 @@ public sealed class MissingTimestampTests
         var test = new TestLog(CompactedLog.Config with { MinCompactionLagMs = 100, MaxCompactionLagMs = 200 });
         test.Append(TestBatch.Keyed([("k", "v")], timestampMs: -1));
         test.Log.Roll(test.NowMs);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         Assert.Null(CompactionRange.Find(test.Log, 1, test.NowMs + 99));
         Assert.False(CompactionRange.Find(test.Log, 1, test.NowMs + 200)?.IsOverdue);
         Assert.True(CompactionRange.Find(test.Log, 1, test.NowMs + 201)?.IsOverdue);

@@ -101,7 +101,7 @@ public sealed class OldDamageTests
             Assert.True(repair.TryAppend(_original.AsSpan(0, 2 * BatchBytes)));
             Assert.True(repair.TryAppend(_original.AsSpan(2 * BatchBytes)));
             Assert.Equal(repair.EndOffset, repair.NextOffset);
-            Assert.True(repair.TryFinish(_test.NowMs));
+            Assert.True(repair.TryFinish());
         }
 
         Assert.Empty(Scrub());
@@ -134,14 +134,14 @@ public sealed class OldDamageTests
         {
             using var repair = SegmentRepair.Begin(test.Log, 0, test.NowMs)!;
             Assert.True(repair.TryAppend(test.Disk.ReadAllBytes($"{segment}{SegmentFile.Log}")));
-            return repair.TryFinish(test.NowMs);
+            return repair.TryFinish();
         }
     }
 
     [Fact]
     public void A_segment_that_is_missing_or_has_lost_its_end_is_damage()
     {
-        _test.Log.Close(_test.NowMs);
+        _test.Log.Close();
         using (var file = _test.Disk.Open(SecondSegment, DiskOpen.Existing))
             file.SetLength(5 * BatchBytes);
         _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill, recoveryPoint: Count);

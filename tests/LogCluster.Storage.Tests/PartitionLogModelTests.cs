@@ -62,7 +62,7 @@ public sealed class PartitionLogModelTests
                     model.LogStartOffset = test.Log.LogStartOffset;
                     break;
                 case 28:
-                    test.Log.Flush(test.NowMs);
+                    test.Log.Flush();
                     Assert.Equal(model.LogEndOffset, test.Log.RecoveryPoint);
                     break;
                 case 29:
@@ -95,7 +95,7 @@ public sealed class PartitionLogModelTests
         test.Reopen();
         model.CheckReads(test.Log, random);
         model.CheckProducers(test.Log);
-        test.Log.Close(test.NowMs);
+        test.Log.Close();
         test.Log.Retention.PurgeDeleted(long.MaxValue);
         Assert.Equal(0, test.Disk.OpenHandleCount);
     }

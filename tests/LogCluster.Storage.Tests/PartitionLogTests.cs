@@ -155,7 +155,7 @@ public sealed class PartitionLogTests
         var test = new TestLog();
         for (var i = 0; i < 50; i++)
             test.Append(2);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         test.Log.Retention.AdvanceLogStartOffset(10);
 
         // The file of the epochs has the new start, and the checkpoint of the directory still has the old one.
@@ -177,7 +177,7 @@ public sealed class PartitionLogTests
         var test = new TestLog();
         foreach (var (baseOffset, records, epoch) in new[] { (0, 10, 0), (19, 1, 1), (20, 2, 2) })
             Assert.True(test.Log.AppendAsFollower(TestBatch.Of(records, baseOffset: baseOffset, leaderEpoch: epoch), test.NowMs).Succeeded);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         Storage.Checkpoints.EpochStart[] epochs = [new(new(0), 0), new(new(1), 10), new(new(2), 20)];
         var current = epochs.Last(entry => entry.StartOffset <= advancedTo) with { StartOffset = advancedTo };
         Storage.Checkpoints.LeaderEpochCheckpoint.Write(
@@ -205,7 +205,7 @@ public sealed class PartitionLogTests
     {
         var test = new TestLog();
         Assert.True(test.Log.AppendAsFollower(TestBatch.Of(3, baseOffset: 19, leaderEpoch: 1), test.NowMs).Succeeded);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         Storage.Checkpoints.LeaderEpochCheckpoint.Write(test.Disk, TestLog.Directory, [new(new(1), advancedTo)]);
 
         using var loaded = PartitionLog.Open(

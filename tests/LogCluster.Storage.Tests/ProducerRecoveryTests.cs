@@ -76,7 +76,7 @@ public sealed class ProducerRecoveryTests
     private static int Compact(TestLog test)
     {
         test.Log.Roll(test.NowMs);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         test.Log.OnHighWatermarkAdvanced(test.Log.LogEndOffset);
         return CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs) is { } range
             ? new LogCompaction(test.Log, range, (1, 2), 1 << 20, test.NowMs).Run().Sum()

@@ -47,7 +47,7 @@ public sealed class ProvenRewriteTests
         using (var repair = SegmentRepair.Begin(log, 0, _test.NowMs)!)
         {
             Assert.True(repair.TryAppend(_test.Disk.ReadAllBytes(log.View.FileOf(0))));
-            Assert.Throws<IOException>(() => repair.TryFinish(_test.NowMs));
+            Assert.Throws<IOException>(() => repair.TryFinish());
         }
 
         AssertUnchanged(log);
@@ -73,7 +73,7 @@ public sealed class ProvenRewriteTests
                 log.AppendAsLeader(TestBatch.Keyed([($"k{i}", $"v{i}")]), TestLog.Epoch, AppendOrigin.Client, _test.NowMs).Succeeded
             );
         log.Roll(_test.NowMs);
-        log.Flush(_test.NowMs);
+        log.Flush();
         return log;
     }
 

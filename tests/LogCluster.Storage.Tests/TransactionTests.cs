@@ -108,7 +108,7 @@ public sealed class TransactionTests
             test.Append();
         }
 
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         var first = test.Log.View.FileOf(0);
         using (var file = test.Disk.Open(first, DiskOpen.Existing))
             damage(file, markerAt);
@@ -195,7 +195,7 @@ public sealed class TransactionTests
         Data(1, 0);
         _test.Disk.Faults.Full = path => path.EndsWith(SegmentFile.TransactionIndex, StringComparison.Ordinal);
         Assert.True(End(1, commit: false).Succeeded);
-        _test.Log.Flush(_test.NowMs);
+        _test.Log.Flush();
         Assert.Equal([new AbortedTransaction(1, 0, 1, 2)], Aborted(0, 2));
 
         _test.Disk.Faults.Full = null;

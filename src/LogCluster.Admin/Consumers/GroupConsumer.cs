@@ -111,7 +111,7 @@ public sealed class GroupConsumer(
     /// <summary>Sends heartbeats and commits until the generation is over, then cancels the reader.</summary>
     private async Task SendHeartbeatsAsync(CancellationTokenSource generation)
     {
-        var committed = admin.Cluster.Time.GetUtcNow();
+        var committed = admin.Cluster.Time.GetTimestamp();
         try
         {
             while (true)
@@ -120,10 +120,10 @@ public sealed class GroupConsumer(
                 var isMember = await _membership.HeartbeatAsync();
                 if (!isMember)
                     break;
-                if (admin.Cluster.Time.GetUtcNow() - committed < CommitInterval)
+                if (admin.Cluster.Time.GetElapsedTime(committed) < CommitInterval)
                     continue;
                 await CommitAsync();
-                committed = admin.Cluster.Time.GetUtcNow();
+                committed = admin.Cluster.Time.GetTimestamp();
             }
         }
         catch (OperationCanceledException)

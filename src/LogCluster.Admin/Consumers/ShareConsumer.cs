@@ -2,6 +2,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
+using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Consumers;
@@ -19,8 +20,8 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
     private readonly string _memberId = Uuid.Random(Random.Shared).ToString();
     private readonly Dictionary<NodeId, ShareSessionClient> _sessions = [];
     private List<TopicIdPartition> _assigned = [];
-    private DateTimeOffset _heartbeatAt;
-    private DateTimeOffset _servedAt = admin.Cluster.Time.GetUtcNow();
+    private long _heartbeatAtMs;
+    private long _servedAt = admin.Cluster.Time.GetTimestamp();
     private int _epoch;
     private bool _wasIdle = true;
 
@@ -46,7 +47,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
     /// </summary>
     public async Task<List<ConsumedRecord>?> PollAsync(int recordsMax)
     {
-        if (_cluster.Time.GetUtcNow() >= _heartbeatAt || _assigned.Count == 0)
+        if (_cluster.Time.MonotonicMs() >= _heartbeatAtMs || _assigned.Count == 0)
             await HeartbeatAsync();
         var byId = (await _cluster.DescribeCachedAsync(topics)).Topics.Values.ToDictionary(topic => topic.Id);
         var byLeader = _assigned.ToLookup(id => byId.GetValueOrDefault(id.TopicId)?.Find(id.Partition)?.Leader ?? NodeId.None);
@@ -59,7 +60,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
 
         _wasIdle = records.Count == 0;
         if (isComplete || !_wasIdle)
-            _servedAt = _cluster.Time.GetUtcNow();
+            _servedAt = _cluster.Time.GetTimestamp();
         if (!isComplete)
             await RecoverAsync();
         return _wasIdle && !(isComplete && waits) ? null : records;
@@ -78,7 +79,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
 
     private async Task RecoverAsync()
     {
-        if (_cluster.Time.GetUtcNow() - _servedAt > _cluster.Timeout)
+        if (_cluster.Time.GetElapsedTime(_servedAt) > _cluster.Timeout)
             throw new AdminException(
                 $"Share group {group}: "
                     + $"{(_assigned.Count == 0 ? "the coordinator assigns no partitions" : "the leader of a partition does not serve it")}."
@@ -93,7 +94,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
         if (error is ErrorCode.UnknownMemberId or ErrorCode.FencedMemberEpoch)
             (error, response) = await SendHeartbeatAsync(epoch: 0);
         error.ThrowIfError($"Share group {group}", response?.ErrorMessage);
-        (_epoch, _heartbeatAt) = (response!.MemberEpoch, _cluster.Time.GetUtcNow().AddMilliseconds(response.HeartbeatIntervalMs));
+        (_epoch, _heartbeatAtMs) = (response!.MemberEpoch, _cluster.Time.MonotonicMs() + response.HeartbeatIntervalMs);
         if (response.Assignment is { } assignment)
             _assigned =
             [

@@ -1,6 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Topics;
+using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Rules.Diagnosis;
 
@@ -17,6 +18,9 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
 
     private readonly SortedDictionary<string, Watched> _groups = new(StringComparer.Ordinal);
+
+    /// <summary>Samples have the time of day as it ran on from the start of the watch, so that a step does not count as a standstill.</summary>
+    private readonly long _wallClockAtZeroMs = admin.Cluster.Time.WallClockMs() - admin.Cluster.Time.MonotonicMs();
 
     /// <inheritdoc cref="GroupDiagnosis.RunAsync"/>
     public async Task<IEnumerable<DiagnosedGroup>> RunAsync(
@@ -77,7 +81,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             setting => setting.Value
         );
         var timestamps = await admin.Lag.FetchFirstUnreadAsync(known.SelectMany(same => same), stableEnds, cancellation).IfAllowedAsync();
-        var nowMs = admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var nowMs = _wallClockAtZeroMs + admin.Cluster.Time.MonotonicMs();
         return lags.ConvertAll(group =>
             group.Description.ToSample(nowMs) with
             {

@@ -76,7 +76,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
             return;
         try
         {
-            led.Log.Flush(_node.Runtime.NowMs);
+            led.Log.Flush();
             _ = led.DeleteBelow(offset);
         }
         catch (IOException)

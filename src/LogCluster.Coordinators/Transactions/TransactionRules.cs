@@ -31,8 +31,5 @@ internal class TransactionRules
     /// <summary>The epoch of the markers, and of the next transaction: above that of every record of this one.</summary>
     public virtual short EpochAfter(short epoch) => (short)Math.Min(epoch + 1, short.MaxValue);
 
-    /// <summary>
-    /// A transaction that begins in the future did so before a clock was set back. It must not stay open until that time.
-    /// </summary>
-    public virtual bool HasTimedOut(Transaction transaction, long nowMs) => Math.Abs(nowMs - transaction.StartedMs) > transaction.TimeoutMs;
+    public virtual bool HasTimedOut(Transaction transaction, long openMs) => openMs > transaction.TimeoutMs;
 }

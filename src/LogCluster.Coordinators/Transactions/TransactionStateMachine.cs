@@ -221,8 +221,9 @@ internal sealed class TransactionStateMachine(
 
     private Decision<NoReply> AbortTimedOut()
     {
-        var (due, hasMore) = SelectForTurn(transaction =>
-            transaction.State == TransactionState.Ongoing && Rules.HasTimedOut(transaction, NowMs)
+        var (due, hasMore) = SelectForTurn(entry =>
+            entry.Transaction.State == TransactionState.Ongoing
+            && Rules.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(NowMs, Timers.ElapsedMs))
         );
         Timers.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
@@ -234,19 +235,19 @@ internal sealed class TransactionStateMachine(
 
     private Decision<NoReply> RemoveExpired()
     {
-        var (expired, hasMore) = SelectForTurn(transaction =>
-            transaction is { IsEnding: false, State: not TransactionState.Ongoing }
-            && NowMs - transaction.UpdatedMs >= settings.IdExpirationMs
+        var (expired, hasMore) = SelectForTurn(entry =>
+            entry.Transaction is { IsEnding: false, State: not TransactionState.Ongoing }
+            && NowMs - entry.Transaction.UpdatedMs >= settings.IdExpirationMs
         );
         Timers.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
     }
 
     /// <summary>Selects as many due transactions as fit into the batch of one turn. The first one may have any size.</summary>
-    private (List<TransactionEntry> Selected, bool HasMore) SelectForTurn(Predicate<Transaction> isDue)
+    private (List<TransactionEntry> Selected, bool HasMore) SelectForTurn(Func<TransactionEntry, bool> isDue)
     {
         var (selected, bytes) = (new List<TransactionEntry>(), 0L);
-        foreach (var entry in Table.All.Where(entry => isDue(entry.Transaction)))
+        foreach (var entry in Table.All.Where(isDue))
         {
             bytes += RecordOf(entry.Transaction).SizeBytesMax;
             if (selected.Count == ChangesPerTurnMax || (selected.Count > 0 && bytes > TurnBytesMax))

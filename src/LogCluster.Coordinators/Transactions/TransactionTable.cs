@@ -54,6 +54,9 @@ internal sealed class TransactionEntry(Transaction first)
 
     private readonly Queue<DeferredReply<bool>> _waiting = [];
 
+    /// <summary>When this coordinator first checked the timeout of the open transaction, on the monotonic clock.</summary>
+    private long? _seenOpenAtMs;
+
     public Transaction Transaction { get; private set; } = first;
 
     /// <summary>The offset after its newest record. Every reply about it depends on that.</summary>
@@ -74,6 +77,18 @@ internal sealed class TransactionEntry(Transaction first)
         Invariant.Check(transaction.Id == Transaction.Id);
         (Transaction, EndOffset) = (transaction, endOffset);
         Unmarked = transaction.IsEnding ? [.. transaction.Partitions] : [];
+        if (transaction.State != TransactionState.Ongoing)
+            _seenOpenAtMs = null;
+    }
+
+    /// <summary>
+    /// For how long the transaction has been open. Its start is stored as a time of day, so that it outlives a coordinator. After the wall
+    /// clock has stepped back that says too little, and the time for which this coordinator has watched the transaction counts.
+    /// </summary>
+    public long MeasureOpenMs(long wallClockMs, long monotonicMs)
+    {
+        _seenOpenAtMs ??= monotonicMs;
+        return Math.Max(wallClockMs - Transaction.StartedMs, monotonicMs - _seenOpenAtMs.Value);
     }
 
     /// <summary>A request waits until the transaction that ends is complete.</summary>

@@ -108,7 +108,7 @@ internal sealed class Exchange
         if (deletable > log.LogStartOffset)
         {
             // The copies must be on the disk before their originals go.
-            log.Flush(_context.NowMs);
+            log.Flush();
             _ = _partition.DeleteBelow(deletable);
         }
 

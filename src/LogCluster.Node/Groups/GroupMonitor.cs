@@ -20,6 +20,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
     private readonly LagHistory _lags = new();
+    private readonly WallClockWatch _wallClock = new(time);
     private readonly OffsetMonitor _stop = new(time);
 
     /// <summary>Null until the broker runs.</summary>
@@ -129,7 +130,12 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private GroupMemory MemoryOf(string groupId)
     {
         lock (_lock)
+        {
+            // A memory holds times of day, which verdicts show. After a step they would make a healthy group look stuck for hours.
+            if (_wallClock.TakeStep())
+                _memories.Clear();
             return _memories.GetValueOrDefault(groupId) ?? new(windowMs);
+        }
     }
 
     private GroupMemory Change(string groupId, Func<GroupMemory, GroupMemory> change)

@@ -28,7 +28,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
             }));
         _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_upkeeps, () =>
             {
-                directory.MaintainJournal(runtime.NowMs);
+                directory.MaintainJournal();
                 return Timeout.InfiniteTimeSpan;
             }));
     }

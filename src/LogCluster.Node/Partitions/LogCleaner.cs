@@ -99,7 +99,10 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         {
             var nowMs = runtime.NowMs;
             foreach (
-                var over in _failed.Where(failed => failed.Value <= nowMs || failed.Key.IsClosed).Select(failed => failed.Key).ToList()
+                var over in _failed
+                    .Where(failed => failed.Value <= runtime.Time.MonotonicMs() || failed.Key.IsClosed)
+                    .Select(failed => failed.Key)
+                    .ToList()
             )
                 _failed.Remove(over);
             if (_busy.Count >= live.Current.LogCleanerThreads)
@@ -161,7 +164,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     private void OnFailed(Partition partition, Exception reason)
     {
         lock (_lock)
-            _failed[partition] = runtime.NowMs + FailureIntervalMs;
+            _failed[partition] = runtime.Time.MonotonicMs() + FailureIntervalMs;
         // A log that was deleted meanwhile needs nothing.
         if (!partition.IsClosed)
             LogCompactionFailed(reason, partition.TopicPartition, reason.Message);

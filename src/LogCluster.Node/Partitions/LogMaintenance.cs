@@ -12,7 +12,7 @@ namespace LogCluster.Node.Partitions;
 
 /// <summary>
 /// Retention, flushes, checkpoints and the deletion of old files: one loop with a queue of deadlines. A partition is in the queue when it
-/// changed, or when its log will need something. Idle partitions cost nothing.
+/// changed, or when its log will need something. Idle partitions cost nothing. All deadlines are on the monotonic clock.
 /// </summary>
 public sealed partial class LogMaintenance : IDisposable
 {
@@ -68,7 +68,7 @@ public sealed partial class LogMaintenance : IDisposable
         _highWatermarks = new Checkpoint(config.ReplicaHighWatermarkCheckpointInterval, WriteHighWatermarks);
     }
 
-    private long NowMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long MonotonicMs => _time.MonotonicMs();
 
     public void Start(BackgroundLoops loops) => _loop = loops.RunAsync("log maintenance", RunAsync);
 
@@ -94,18 +94,21 @@ public sealed partial class LogMaintenance : IDisposable
         try
         {
             await WaitInitiallyAsync();
-            _retentionRounds = new RetentionRounds(NowMs, _retentionIntervalMs);
-            for (var nowMs = _retentionRounds.FirstMs; ; nowMs = NowMs)
+            _retentionRounds = new RetentionRounds(MonotonicMs, _retentionIntervalMs);
+            var wallClock = new WallClockWatch(_time);
+            for (var monotonicMs = _retentionRounds.FirstMs; ; monotonicMs = MonotonicMs)
             {
+                if (wallClock.TakeStep())
+                    RescheduleAll(monotonicMs);
                 foreach (var partition in _changed.Drain())
-                    Schedule(partition, nowMs);
+                    Schedule(partition, monotonicMs);
                 while (!TryCatchUp())
                     await Task.Yield();
-                Try("deletion of directories", () => _directories.PurgeDeleted(NowMs));
+                Try("deletion of directories", () => _directories.PurgeDeleted(MonotonicMs));
                 foreach (var directory in _directories.Online.Where(directory => !directory.HasFreeSpace).ToList())
                     Free(directory);
-                Try("recovery points", () => _recoveryPoints.WriteIfDue(NowMs));
-                Try("high watermarks", () => _highWatermarks.WriteIfDue(NowMs));
+                Try("recovery points", () => _recoveryPoints.WriteIfDue(MonotonicMs));
+                Try("high watermarks", () => _highWatermarks.WriteIfDue(MonotonicMs));
                 await Task.Delay(TurnInterval, _time, _stop.Token);
             }
         }
@@ -122,19 +125,29 @@ public sealed partial class LogMaintenance : IDisposable
         for (var left = _initialDelay; left >= TimeSpan.FromMilliseconds(1); left = _initialDelay - _time.GetElapsedTime(startedAt))
         {
             foreach (var partition in _partitions.All.Where(partition => partition.Log.Config.Compacts && !partition.IsOffline))
-                Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(NowMs));
+                Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(MonotonicMs));
             await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
         }
     }
 
     /// <summary>A changed partition is due at once.</summary>
-    private void Schedule(Partition partition, long nowMs)
+    private void Schedule(Partition partition, long monotonicMs)
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_upkeeps.TryGetValue(partition, out var upkeep))
-            _upkeeps[partition] = upkeep = new PartitionUpkeep(partition, _retentionRounds, nowMs);
+            _upkeeps[partition] = upkeep = new PartitionUpkeep(partition, _retentionRounds, monotonicMs);
         _queue.Remove(upkeep);
-        Enqueue(upkeep, nowMs);
+        Enqueue(upkeep, monotonicMs);
+    }
+
+    /// <summary>Records and producers age by the wall clock, so after a step their deadlines are wrong.</summary>
+    private void RescheduleAll(long monotonicMs)
+    {
+        foreach (var upkeep in _queue.ToList())
+        {
+            upkeep.OnWallClockStepped();
+            Schedule(upkeep.Partition, monotonicMs);
+        }
     }
 
     private void Enqueue(PartitionUpkeep upkeep, long dueMs)
@@ -147,19 +160,19 @@ public sealed partial class LogMaintenance : IDisposable
     /// <summary>Does the upkeep that is due. False when more partitions are due than one turn handles.</summary>
     private bool TryCatchUp()
     {
-        var nowMs = NowMs;
+        var monotonicMs = MonotonicMs;
         for (var done = 0; done < PartitionsPerTurnMax; done++)
         {
-            if (_stop.IsCancellationRequested || _queue.Min is not { } upkeep || upkeep.Place.DueMs > nowMs)
+            if (_stop.IsCancellationRequested || _queue.Min is not { } upkeep || upkeep.Place.DueMs > monotonicMs)
                 return true;
             _queue.Remove(upkeep);
-            Maintain(upkeep, nowMs);
+            Maintain(upkeep, monotonicMs);
         }
 
         return false;
     }
 
-    private void Maintain(PartitionUpkeep upkeep, long nowMs)
+    private void Maintain(PartitionUpkeep upkeep, long monotonicMs)
     {
         if (upkeep.Partition.IsClosed || upkeep.Partition.IsOffline)
         {
@@ -167,8 +180,10 @@ public sealed partial class LogMaintenance : IDisposable
             return;
         }
 
-        var dueMs = nowMs + (long)FailureInterval.TotalMilliseconds;
-        Try(upkeep.Partition.TopicPartition.ToString(), () => _recoveryPoints.IsUrgent |= upkeep.Run(nowMs, out dueMs));
+        var dueMs = monotonicMs + (long)FailureInterval.TotalMilliseconds;
+        Try(upkeep.Partition.TopicPartition.ToString(), () =>
+            _recoveryPoints.IsUrgent |= upkeep.Run(monotonicMs, _time.WallClockMs(), out dueMs)
+        );
         Enqueue(upkeep, dueMs);
     }
 
@@ -182,7 +197,7 @@ public sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.Log.Retention.DeleteOldSegments(partition.HighWatermark.Current, NowMs);
+                    partition.Log.Retention.DeleteOldSegments(partition.HighWatermark.Current, _time.WallClockMs());
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
         }
@@ -232,18 +247,18 @@ public sealed partial class LogMaintenance : IDisposable
     /// <summary>A file that is written when it is stale and its interval is over, or at once when that is urgent.</summary>
     private sealed class Checkpoint(TimeSpan interval, Action write)
     {
-        private long _lastMs;
+        private long? _lastMs;
 
         public bool IsStale { get; set; }
 
         public bool IsUrgent { get; set; }
 
-        public void WriteIfDue(long nowMs)
+        public void WriteIfDue(long monotonicMs)
         {
-            if (!IsUrgent && (!IsStale || nowMs - _lastMs < (long)interval.TotalMilliseconds))
+            if (!IsUrgent && (!IsStale || monotonicMs - _lastMs < (long)interval.TotalMilliseconds))
                 return;
             IsUrgent = false;
-            _lastMs = nowMs;
+            _lastMs = monotonicMs;
             write();
             IsStale = false;
         }

@@ -134,9 +134,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             TryChange(partition.TopicPartition, () =>
             {
                 if (_copying.Add(key))
-                    directories.MarkStray(partition.TopicPartition, NowMs);
+                    directories.MarkStray(partition.TopicPartition);
                 else
-                    directories.Delete(partition.TopicPartition, NowMs);
+                    directories.Delete(partition.TopicPartition);
             });
             ApplyTopic(topic);
             return true;
@@ -239,7 +239,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         {
             var wasCopying = _copying.Remove((topicId, name.Partition));
             if (wasCopying)
-                TryChange(name, () => directories.DeleteLatestStray(name, NowMs));
+                TryChange(name, () => directories.DeleteLatestStray(name));
         }
 
         RoleChanged?.Invoke(partition);
@@ -256,14 +256,14 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Opens or creates the replica of a partition. Null when its log may be in a directory that is offline.</summary>
     private Partition? Add(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
     {
-        if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self), NowMs))
+        if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self)))
             SetAside?.Invoke(name);
         if (directories.Find(name) is { } found)
         {
             var isAdopted = TryAdopt(found, topicId, placed);
             if (!isAdopted)
             {
-                directories.MarkStray(name, NowMs);
+                directories.MarkStray(name);
                 SetAside?.Invoke(name);
             }
         }
@@ -358,7 +358,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     {
         if (reason is IOException || placed.Leader == NodeId.None || placed.InSyncReplicas.Contains(context.Self))
             return false;
-        directories.MarkStray(name, NowMs);
+        directories.MarkStray(name);
         return true;
     }
 
@@ -442,7 +442,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             Detach(partition);
             _copying.Remove((partition.TopicId, partition.TopicPartition.Partition));
             context.InterleaveChange?.Invoke(partition);
-            directories.Delete(partition.TopicPartition, NowMs);
+            directories.Delete(partition.TopicPartition);
         });
 
     private void Detach(Partition partition)
@@ -472,7 +472,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         {
             var strays = directories.Logs.Select(log => log.Partition).Distinct().Where(name => !_byName.ContainsKey(name)).ToList();
             foreach (var stray in strays)
-                directories.MarkStray(stray, NowMs);
+                directories.MarkStray(stray);
             // The log of an unavailable replica may never come back.
             foreach (
                 var future in directories
@@ -482,7 +482,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
                         && !_unavailable.ContainsKey((future.TopicId ?? Uuid.Zero, future.Partition.Partition))
                     )
             )
-                directories.Delete(future.Partition, NowMs);
+                directories.Delete(future.Partition);
             return strays;
         }
     }

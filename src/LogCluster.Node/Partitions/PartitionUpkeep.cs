@@ -8,7 +8,7 @@ namespace LogCluster.Node.Partitions;
 /// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
 /// maintenance loop.
 /// </summary>
-internal sealed class PartitionUpkeep(Partition partition, RetentionRounds retentionRounds, long nowMs)
+internal sealed class PartitionUpkeep(Partition partition, RetentionRounds retentionRounds, long monotonicMs)
 {
     /// <summary>The shortest time between two flushes by age.</summary>
     private const long FlushIntervalMs = 1_000;
@@ -18,7 +18,7 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 
     private const long ProducersIntervalMs = 600_000;
 
-    private long _retentionFromMs = retentionRounds.AtOrAfter(nowMs);
+    private long _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs);
     private long _producersFromMs;
 
     public Partition Partition => partition;
@@ -26,42 +26,47 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
     /// <summary>The partition's key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
     public (long DueMs, long Order) Place { get; set; } = (LogUpkeep.Never, -1);
 
+    /// <summary>Lets the next run look for idle producers: a step may have made them expire.</summary>
+    public void OnWallClockStepped() => _producersFromMs = 0;
+
     /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
     /// <param name="dueMs">
-    /// The next deadline, in milliseconds since 1970; <see cref="LogUpkeep.Never"/> when there is nothing to do.
+    /// The next deadline, on the monotonic clock; <see cref="LogUpkeep.Never"/> when there is nothing to do.
     /// </param>
-    public bool Run(long nowMs, out long dueMs)
+    public bool Run(long monotonicMs, long wallClockMs, out long dueMs)
     {
         var log = partition.Log;
-        var due = log.NextUpkeep(nowMs);
+        var due = log.NextUpkeep(monotonicMs);
         var deleted = 0;
-        if (due.RetentionMs <= nowMs && _retentionFromMs <= nowMs)
+        if (due.RetentionMs <= wallClockMs && _retentionFromMs <= monotonicMs)
         {
-            _retentionFromMs = retentionRounds.AtOrAfter(nowMs + 1);
-            deleted = log.Retention.DeleteOldSegments(partition.HighWatermark.Current, nowMs);
+            _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs + 1);
+            deleted = log.Retention.DeleteOldSegments(partition.HighWatermark.Current, wallClockMs);
         }
 
-        if (due.FlushMs <= nowMs)
-            log.FlushIfDue(nowMs);
-        if (due.UnlinkMs <= nowMs)
-            log.Retention.PurgeDeleted(nowMs);
-        if (due.HasProducers && _producersFromMs <= nowMs)
+        if (due.FlushMs <= monotonicMs)
+            log.FlushIfDue(monotonicMs);
+        if (due.UnlinkMs <= monotonicMs)
+            log.Retention.PurgeDeleted(monotonicMs);
+        if (due.HasProducers && _producersFromMs <= monotonicMs)
         {
-            _producersFromMs = nowMs + ProducersIntervalMs;
-            log.RemoveExpiredProducers(nowMs);
+            _producersFromMs = monotonicMs + ProducersIntervalMs;
+            log.RemoveExpiredProducers(wallClockMs);
         }
 
-        dueMs = Next(log.NextUpkeep(nowMs), nowMs);
+        dueMs = Next(log.NextUpkeep(monotonicMs), monotonicMs, wallClockMs);
         return deleted > 0;
     }
 
     /// <summary>Work that is due but could not be done waits for its interval, so the loop never spins.</summary>
-    private long Next(LogUpkeep next, long nowMs)
+    private long Next(LogUpkeep next, long monotonicMs, long wallClockMs)
     {
-        var dueMs = NotBefore(next.FlushMs, nowMs + FlushIntervalMs);
-        dueMs = Math.Min(dueMs, NotBefore(next.RetentionMs, _retentionFromMs));
-        dueMs = Math.Min(dueMs, NotBefore(next.UnlinkMs, nowMs + UnlinkIntervalMs));
-        return next.HasProducers ? Math.Min(dueMs, Math.Max(_producersFromMs, nowMs + FlushIntervalMs)) : dueMs;
+        var retentionMs =
+            next.RetentionMs == LogUpkeep.Never ? LogUpkeep.Never : LogUpkeep.After(monotonicMs, next.RetentionMs - wallClockMs);
+        var dueMs = NotBefore(next.FlushMs, monotonicMs + FlushIntervalMs);
+        dueMs = Math.Min(dueMs, NotBefore(retentionMs, _retentionFromMs));
+        dueMs = Math.Min(dueMs, NotBefore(next.UnlinkMs, monotonicMs + UnlinkIntervalMs));
+        return next.HasProducers ? Math.Min(dueMs, Math.Max(_producersFromMs, monotonicMs + FlushIntervalMs)) : dueMs;
     }
 
     private static long NotBefore(long dueMs, long earliestMs) => dueMs == LogUpkeep.Never ? dueMs : Math.Max(dueMs, earliestMs);
@@ -75,7 +80,7 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)
 {
-    /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both in milliseconds since 1970.</summary>
+    /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both on the monotonic clock.</summary>
     public long AtOrAfter(long timeMs) =>
         timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
 }

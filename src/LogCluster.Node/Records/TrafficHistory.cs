@@ -12,7 +12,7 @@ public sealed class TrafficHistory(TimeProvider time)
     private const int PeriodsMax = 3 * 3_600_000 / PeriodMs;
 
     private readonly Queue<Period> _periods = new();
-    private readonly long _firstMs = StartOf(time);
+    private readonly long _startedAt = time.GetTimestamp();
     private volatile Period _current = new(startMs: -1);
 
     public void OnAppended(long records, int bytes)
@@ -39,7 +39,8 @@ public sealed class TrafficHistory(TimeProvider time)
     public TrafficReport Since(long sinceMs)
     {
         var toMs = StartOf(time);
-        var fromMs = Math.Max(Math.Max(sinceMs - (sinceMs % PeriodMs), _firstMs), toMs - (PeriodMs * PeriodsMax));
+        var firstMs = (time.GetUtcNow() - time.GetElapsedTime(_startedAt)).ToUnixTimeMilliseconds() / PeriodMs * PeriodMs;
+        var fromMs = Math.Max(Math.Max(sinceMs - (sinceMs % PeriodMs), firstMs), toMs - (PeriodMs * PeriodsMax));
         lock (_periods)
             return new()
             {
@@ -63,6 +64,9 @@ public sealed class TrafficHistory(TimeProvider time)
             var startMs = StartOf(time);
             if (startMs == _current.StartMs)
                 return _current;
+            // After the clock has stepped back, the same periods come again, and must not count twice.
+            if (startMs < _current.StartMs)
+                _periods.Clear();
             while (_periods.Count > PeriodsMax || (_periods.Count > 0 && _periods.Peek().StartMs < startMs - (PeriodMs * PeriodsMax)))
                 _periods.Dequeue();
             _current = new(startMs);

@@ -32,7 +32,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
                 var outcome = repair is null ? RepairOutcome.Impossible : await CopyAsync(partition, repair);
                 if (outcome != RepairOutcome.Done)
                     return outcome;
-                if (!repair!.TryFinish(NowMs))
+                if (!repair!.TryFinish())
                     return RepairOutcome.Impossible;
                 partition.Faults.OnRepaired(damage);
             }

@@ -56,7 +56,7 @@ internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, Snapsho
                 store.DeleteBelow(start.Offset);
             }
 
-            log.Retention.PurgeDeleted(raft.WallClockMs);
+            log.Retention.PurgeDeleted(raft.NowMs);
         });
 }
 

@@ -75,7 +75,7 @@ public sealed class QuorumRemains
 
         if (!batch.IsEmpty)
             Append(batch, epoch, nowMs);
-        _log.Flush(nowMs);
+        _log.Flush();
     }
 
     /// <summary>

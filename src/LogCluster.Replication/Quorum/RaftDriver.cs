@@ -148,7 +148,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         Run(node =>
         {
             // After a crash of the process some records may be in the page cache alone, and the first fetch acknowledges them.
-            _log.Flush(WallClockMs);
+            _log.Flush();
             node.Start(NowMs, _snapshots.Newest?.Id.Offset ?? 0);
             _logEnd.OnFlushed(node.FlushedEnd);
             // No output announces a leader that is the same as before the restart.
@@ -344,7 +344,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                     endOffset = _log.LogEndOffset;
                 }
 
-                _log.Flush(WallClockMs);
+                _log.Flush();
                 lock (_sync)
                 {
                     OnFlushed(endOffset);
@@ -416,7 +416,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 _hasUnflushed = true;
                 break;
             case RaftOutput.FlushLog:
-                _log.Flush(WallClockMs);
+                _log.Flush();
                 OnFlushed(_log.LogEndOffset);
                 break;
             case RaftOutput.InstallSnapshot install:

@@ -42,7 +42,7 @@ internal sealed class OAuthClient
 
     private async Task<string> ObtainAsync()
     {
-        if (_issued is { } known && _time.GetUtcNow() < known.RenewAt)
+        if (_issued is { } known && _time.GetElapsedTime(known.IssuedAt) < known.RenewAfter)
             return known.Token;
         var response = await _provider.ReadAsync(request =>
         {
@@ -54,7 +54,7 @@ internal sealed class OAuthClient
             using var json = JsonDocument.Parse(response);
             var token = json.RootElement.GetProperty("access_token").ToString();
             if (json.RootElement.TryGetProperty("expires_in", out var seconds) && seconds.ValueKind == JsonValueKind.Number)
-                _issued = new(token, _time.GetUtcNow().AddSeconds(seconds.GetInt32() / 2.0));
+                _issued = new(token, _time.GetTimestamp(), TimeSpan.FromSeconds(seconds.GetInt32() / 2.0));
             return token;
         }
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
@@ -63,5 +63,5 @@ internal sealed class OAuthClient
         }
     }
 
-    private sealed record Issued(string Token, DateTimeOffset RenewAt);
+    private sealed record Issued(string Token, long IssuedAt, TimeSpan RenewAfter);
 }

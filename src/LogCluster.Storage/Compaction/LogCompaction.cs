@@ -57,7 +57,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             BytesRead += group.Sum(segment => (long)segment.SizeBytes);
             BytesWritten += merge.Merged.SizeBytes;
             // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
-            if (!log.Swaps.TryReplace(group, merge.Merged, nowMs, range.Truncations))
+            if (!log.Swaps.TryReplace(group, merge.Merged, range.Truncations))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
             leases.Release(group);

@@ -48,7 +48,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
         || (PartitionDirectoryName.TryParse(name, out var parsed) && parsed.Kind == PartitionDirectoryKind.Deleting);
 
     /// <inheritdoc cref="LogDirectory.Close"/>
-    public void Run(DirectoryLogs logs, LogJournal journal, long brokerEpoch, long nowMs)
+    public void Run(DirectoryLogs logs, LogJournal journal, long brokerEpoch)
     {
         // A node that stops before its registration keeps the marker with the epoch of the last one.
         if (logs.IsOffline || (_isMarked && brokerEpoch == CleanShutdownMarker.NoBrokerEpoch))
@@ -56,7 +56,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
         var all = logs.All();
         // A log whose directory was deleted from outside has nothing left to save.
         var present = all.FindAll(log => logs.Disk.DirectoryExists(log.Directory));
-        CloseAll(logs.Disk, present.FindAll(log => !log.IsFailed), nowMs);
+        CloseAll(logs.Disk, present.FindAll(log => !log.IsFailed));
         logs.Checkpoints.Write();
         if (all.Exists(log => log.IsFailed))
             return;
@@ -65,7 +65,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
         CleanShutdownMarker.Write(logs.Disk, directory, present.Count == all.Count ? brokerEpoch : CleanShutdownMarker.NoBrokerEpoch);
     }
 
-    private void CloseAll(WatchedDisk watched, List<PartitionLog> logs, long nowMs)
+    private void CloseAll(WatchedDisk watched, List<PartitionLog> logs)
     {
         var jobs = logs.ConvertAll<Action>(log => log.Flusher.Save);
         // Saving many logs takes as long as flushing their records, so both run in parallel. The second flush covers the saved files.
@@ -78,7 +78,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
             if (isFlushed)
                 log.Flusher.CloseFlushed();
             else
-                log.Close(nowMs);
+                log.Close();
         }
     }
 }

@@ -106,11 +106,11 @@ internal sealed class DirectoryLogs
     }
 
     /// <summary>A directory that has appeared since the start must neither become the new log, nor be deleted with it.</summary>
-    private void SetUnknownAside(string directory, TopicPartition partition, long nowMs)
+    private void SetUnknownAside(string directory, TopicPartition partition)
     {
         if (Disk.ListFiles(directory).Count + Disk.ListDirectories(directory).Count == 0)
             return;
-        Removed.Rename(directory, partition, PartitionDirectoryKind.Stray, nowMs);
+        Removed.Rename(directory, partition, PartitionDirectoryKind.Stray, delayMs: 0);
         Removed.KeepStrays(partition);
         _observer?.OnUnknownSetAside(directory);
     }
@@ -118,8 +118,7 @@ internal sealed class DirectoryLogs
     public bool Remove(
         SortedDictionary<TopicPartition, PartitionLog> logs,
         TopicPartition partition,
-        PartitionDirectoryKind kind,
-        long nowMs
+        PartitionDirectoryKind kind
     )
     {
         lock (Sync)
@@ -133,7 +132,7 @@ internal sealed class DirectoryLogs
             if (IsOffline)
                 return true;
             log.Journal.Leave();
-            Removed.Rename(log.Directory, partition, kind, nowMs + log.Config.FileDeleteDelayMs);
+            Removed.Rename(log.Directory, partition, kind, log.Config.FileDeleteDelayMs);
             return true;
         }
     }

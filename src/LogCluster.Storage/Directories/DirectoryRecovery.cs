@@ -33,7 +33,7 @@ internal sealed class DirectoryRecovery(
                     found.Add((name, parsed.Partition, directory.Futures));
                     break;
                 case PartitionDirectoryKind.Deleting:
-                    directory.Removed.DeleteLater(name, options.NowMs);
+                    directory.Removed.DeleteLater(name, delayMs: 0);
                     break;
                 default:
                     // Strays stay for an operator to look at.

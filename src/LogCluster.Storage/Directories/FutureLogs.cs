@@ -40,15 +40,14 @@ public sealed class FutureLogs
         }
     }
 
-    public bool Delete(TopicPartition partition, long nowMs) =>
-        _logs.Remove(_logs.Futures, partition, PartitionDirectoryKind.Deleting, nowMs);
+    public bool Delete(TopicPartition partition) => _logs.Remove(_logs.Futures, partition, PartitionDirectoryKind.Deleting);
 
     /// <summary>Makes a future log the log of its partition, which has no other one.</summary>
     public PartitionLog Promote(TopicPartition partition, long nowMs)
     {
         lock (_logs.Sync)
         {
-            _logs.Futures[partition].Close(nowMs);
+            _logs.Futures[partition].Close();
             _logs.Checkpoints.Write();
             var log = RenameFuture(partition, nowMs);
             log.Journal.Attach(_journal);
@@ -75,7 +74,7 @@ public sealed class FutureLogs
                 _logs.Current.Remove(log.Partition);
                 _logs.Checkpoints.OnLogRemoved();
                 target._logs.Current.Add(log.Partition, log);
-                Discard(former, log.Partition, nowMs + log.Config.FileDeleteDelayMs);
+                Discard(former, log.Partition, log.Config.FileDeleteDelayMs);
                 return true;
             }
         }
@@ -122,12 +121,12 @@ public sealed class FutureLogs
         return log;
     }
 
-    private void Discard(FormerFiles former, TopicPartition partition, long dueMs)
+    private void Discard(FormerFiles former, TopicPartition partition, long delayMs)
     {
         try
         {
             former.Release();
-            _logs.Removed.Rename(former.Directory, partition, PartitionDirectoryKind.Deleting, dueMs);
+            _logs.Removed.Rename(former.Directory, partition, PartitionDirectoryKind.Deleting, delayMs);
         }
         catch (IOException) when (!_logs.IsOffline)
         {

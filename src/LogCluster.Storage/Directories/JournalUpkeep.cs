@@ -8,12 +8,12 @@ internal static class JournalUpkeep
     /// <summary>More logs than this are flushed with their whole disk, which takes less time.</summary>
     private static int FlushedSinglyMax => Knob.Of(8);
 
-    public static void Run(LogJournal journal, WatchedDisk disk, string directory, long nowMs)
+    public static void Run(LogJournal journal, WatchedDisk disk, string directory)
     {
         List<PartitionLog> logs = [.. journal.TakeUnflushed().Cast<JournalLink>().Select(link => link.Owner).Where(log => log.IsUsable)];
         if (logs.Count > 0)
         {
-            var shortage = Flush(logs, disk, directory, nowMs);
+            var shortage = Flush(logs, disk, directory);
             journal.OnFlushed(logs.ConvertAll(log => log.Journal));
             if (shortage is not null)
             {
@@ -27,14 +27,14 @@ internal static class JournalUpkeep
     }
 
     /// <summary>Returns the fault if a log could not be flushed for lack of file descriptors.</summary>
-    private static IOException? Flush(List<PartitionLog> logs, WatchedDisk disk, string directory, long nowMs)
+    private static IOException? Flush(List<PartitionLog> logs, WatchedDisk disk, string directory)
     {
         IOException? shortage = null;
         // Most of the work is done here. The second flush covers what the plans have beyond it.
         var isWholeDisk = logs.Count > FlushedSinglyMax && TryFlushAll(disk, directory);
         var plans = new List<(PartitionLog Log, FlushPlan Plan)>();
         foreach (var log in logs)
-            UnlessUnusable(() => plans.Add((log, log.Flusher.BeginFlush(nowMs))));
+            UnlessUnusable(() => plans.Add((log, log.Flusher.BeginFlush())));
         isWholeDisk = isWholeDisk && TryFlushAll(disk, directory);
         foreach (var (log, plan) in plans)
             UnlessUnusable(() => log.Flusher.FinishFlush(plan, isWholeDisk && IsHere(plan.Directory)));

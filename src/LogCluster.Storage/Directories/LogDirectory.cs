@@ -254,19 +254,18 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>Removes the log at once; <see cref="PurgeDeleted"/> deletes its files after file.delete.delay.ms.</summary>
-    public bool Delete(TopicPartition partition, long nowMs) =>
-        _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Deleting, nowMs);
+    public bool Delete(TopicPartition partition) => _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Deleting);
 
     /// <summary>Removes a log that the metadata does not know or that is damaged, and keeps its files as a stray directory.</summary>
-    public bool MarkStray(TopicPartition partition, long nowMs)
+    public bool MarkStray(TopicPartition partition)
     {
         lock (_logs.Sync)
         {
             _logs.Removed.KeepStrays(partition);
             var wasUnopened = _logs.Unopened.Remove(partition);
             if (!wasUnopened)
-                return _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Stray, nowMs);
-            _logs.Removed.Rename(_logs.PathOf(partition.ToString()), partition, PartitionDirectoryKind.Stray, nowMs);
+                return _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Stray);
+            _logs.Removed.Rename(_logs.PathOf(partition.ToString()), partition, PartitionDirectoryKind.Stray, delayMs: 0);
             return true;
         }
     }
@@ -275,13 +274,13 @@ public sealed class LogDirectory : IDisposable
     /// Deletes the log that the last <see cref="MarkStray"/> has set aside, once a copy from another replica has replaced it. Older strays
     /// stay: they may have records that no replica has.
     /// </summary>
-    public void DeleteLatestStray(TopicPartition partition, long nowMs) => _logs.Removed.DeleteLatestStray(partition, nowMs);
+    public void DeleteLatestStray(TopicPartition partition) => _logs.Removed.DeleteLatestStray(partition);
 
     /// <summary>
     /// Deletes the directories of logs that were removed long enough ago. Each log purges its own segments
     /// (<see cref="LogRetention.PurgeDeleted"/>).
     /// </summary>
-    public void PurgeDeleted(long nowMs) => _logs.Removed.Purge(nowMs);
+    public void PurgeDeleted(long monotonicMs) => _logs.Removed.Purge(monotonicMs);
 
     /// <summary>Writes recovery points and log start offsets: about once a minute, and after records or segments were deleted.</summary>
     public void WriteCheckpoints() => _logs.Checkpoints.Write();
@@ -290,19 +289,19 @@ public sealed class LogDirectory : IDisposable
         _logs.Checkpoints.WriteHighWatermarks(highWatermarks);
 
     /// <summary>Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.UpkeepDue"/> asks for it.</summary>
-    public void MaintainJournal(long nowMs) => JournalUpkeep.Run(Journal, _disk, Path, nowMs);
+    public void MaintainJournal() => JournalUpkeep.Run(Journal, _disk, Path);
 
     /// <summary>
     /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean stop. A failed log, or a failure here, leaves
     /// no marker.
     /// </summary>
-    public void Close(long brokerEpoch, long nowMs)
+    public void Close(long brokerEpoch)
     {
         lock (_logs.Sync)
         {
             try
             {
-                _shutdown.Run(_logs, Journal, brokerEpoch, nowMs);
+                _shutdown.Run(_logs, Journal, brokerEpoch);
             }
             finally
             {

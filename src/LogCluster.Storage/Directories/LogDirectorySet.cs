@@ -86,7 +86,7 @@ public sealed class LogDirectorySet : IDisposable
             foreach (var directory in opened.Skip(1))
                 directory.FailWhenUnwritable();
             var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()]);
-            set.ResumeMoves(options.NowMs);
+            set.ResumeMoves();
             return set;
         }
         catch
@@ -128,7 +128,7 @@ public sealed class LogDirectorySet : IDisposable
     /// Continues the moves that a stop has interrupted. A future log that no longer belongs to a move is deleted; one without a log waits
     /// for <see cref="RecoverFuture"/>.
     /// </summary>
-    private void ResumeMoves(long nowMs)
+    private void ResumeMoves()
     {
         foreach (var move in Moves)
         {
@@ -137,17 +137,17 @@ public sealed class LogDirectorySet : IDisposable
                 || Of(move.Log) == move.Target
                 || move.Log.TopicId != move.Target.Futures.Find(move.Log.Partition)?.TopicId
             )
-                DeleteFutureUnlessOffline(move, nowMs);
+                DeleteFutureUnlessOffline(move);
             else
                 move.Log.Swaps.IsMoving = true;
         }
     }
 
-    private static void DeleteFutureUnlessOffline(LogMove move, long nowMs)
+    private static void DeleteFutureUnlessOffline(LogMove move)
     {
         try
         {
-            move.Target.Futures.Delete(move.Log.Partition, nowMs);
+            move.Target.Futures.Delete(move.Log.Partition);
         }
         catch (IOException) when (move.Target.IsOffline)
         {
@@ -214,21 +214,20 @@ public sealed class LogDirectorySet : IDisposable
         throw fault ?? new IOException($"No log directory is online to create the log of {partition}.");
     }
 
-    public void Delete(TopicPartition partition, long nowMs) => Remove(partition, directory => directory.Delete(partition, nowMs), nowMs);
+    public void Delete(TopicPartition partition) => Remove(partition, directory => directory.Delete(partition));
 
     /// <summary>See <see cref="LogDirectory.MarkStray"/>.</summary>
-    public void MarkStray(TopicPartition partition, long nowMs) =>
-        Remove(partition, directory => directory.MarkStray(partition, nowMs), nowMs);
+    public void MarkStray(TopicPartition partition) => Remove(partition, directory => directory.MarkStray(partition));
 
     /// <summary>Removes the future log first: alone it could be taken for the log.</summary>
-    private void Remove(TopicPartition partition, Action<LogDirectory> remove, long nowMs)
+    private void Remove(TopicPartition partition, Action<LogDirectory> remove)
     {
         lock (_places)
         {
             try
             {
                 foreach (var directory in All)
-                    directory.Futures.Delete(partition, nowMs);
+                    directory.Futures.Delete(partition);
             }
             finally
             {
@@ -267,7 +266,7 @@ public sealed class LogDirectorySet : IDisposable
             // While a copy stays in use, compaction must not begin even for a moment.
             log.Swaps.IsMoving &= Of(log) != target && target.Futures.Find(log.Partition) is not null;
             foreach (var directory in All.Where(directory => directory != target))
-                directory.Futures.Delete(log.Partition, nowMs);
+                directory.Futures.Delete(log.Partition);
             if (Of(log) == target)
                 return;
             target.Futures.GetOrCreate(log.Partition, topicId, log.Config, nowMs);
@@ -317,7 +316,7 @@ public sealed class LogDirectorySet : IDisposable
                 if (copy.TopicId == topicId && directory.Id == directoryId && Find(partition) is null)
                     directory.Futures.Promote(partition, nowMs);
                 else
-                    directory.Futures.Delete(partition, nowMs);
+                    directory.Futures.Delete(partition);
             }
         }
     }
@@ -328,7 +327,7 @@ public sealed class LogDirectorySet : IDisposable
     /// The right one belongs to the topic and is where the metadata says.
     /// </summary>
     /// <param name="assigned">The id of the directory in the metadata. If no log is there, the newest one stays.</param>
-    public bool SetDuplicatesAside(TopicPartition partition, Uuid topicId, Uuid assigned, long nowMs)
+    public bool SetDuplicatesAside(TopicPartition partition, Uuid topicId, Uuid assigned)
     {
         var others = All.Select(directory => (Directory: directory, Log: directory.Find(partition)))
             .Where(place => place.Log is not null || place.Directory.OpenFailureOf(partition) is not null)
@@ -338,17 +337,17 @@ public sealed class LogDirectorySet : IDisposable
             .ThenByDescending(place => place.Log?.LogEndOffset)
             .Skip(1)
             .ToList();
-        others.ForEach(other => other.Directory.MarkStray(partition, nowMs));
+        others.ForEach(other => other.Directory.MarkStray(partition));
         return others.Count > 0;
     }
 
     /// <summary>See <see cref="LogDirectory.DeleteLatestStray"/>.</summary>
-    public void DeleteLatestStray(TopicPartition partition, long nowMs) => Each(directory => directory.DeleteLatestStray(partition, nowMs));
+    public void DeleteLatestStray(TopicPartition partition) => Each(directory => directory.DeleteLatestStray(partition));
 
     /// <summary>The high watermark that was last written before this start; 0 if there was none.</summary>
     public long HighWatermarkOf(PartitionLog log) => Of(log).HighWatermarks.GetValueOrDefault(log.Partition);
 
-    public void PurgeDeleted(long nowMs) => Each(directory => directory.PurgeDeleted(nowMs));
+    public void PurgeDeleted(long monotonicMs) => Each(directory => directory.PurgeDeleted(monotonicMs));
 
     public void WriteCheckpoints() => Each(directory => directory.WriteCheckpoints());
 
@@ -382,12 +381,12 @@ public sealed class LogDirectorySet : IDisposable
     }
 
     /// <summary>See <see cref="LogDirectory.Close"/>.</summary>
-    public void Close(long brokerEpoch, long nowMs)
+    public void Close(long brokerEpoch)
     {
         try
         {
             // The directory with the metadata log comes last: the node appends to that log until it stops.
-            Each(All.Reverse(), directory => directory.Close(brokerEpoch, nowMs));
+            Each(All.Reverse(), directory => directory.Close(brokerEpoch));
         }
         finally
         {

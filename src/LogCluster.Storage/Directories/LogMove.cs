@@ -106,8 +106,9 @@ public sealed class LogMove
             _future.Retention.DeleteOldSegments(startOffset, nowMs);
         }
 
-        _future.Retention.PurgeDeleted(nowMs);
-        _future.FlushIfDue(nowMs);
+        // The copy has no readers, and the end of the move flushes it. So neither file.delete.delay.ms nor flush.ms applies to it.
+        _future.Retention.PurgeDeleted(long.MaxValue);
+        _future.FlushIfDue(monotonicMs: 0);
     }
 
     /// <summary>
@@ -131,7 +132,7 @@ public sealed class LogMove
     /// </summary>
     internal bool TryPrepare(long nowMs)
     {
-        _future.Flush(nowMs);
+        _future.Flush();
         for (var step = 0; step < CatchUpStepsMax; step++)
         {
             if (CopyNext(nowMs, out var bytes) != ErrorCode.None)
@@ -155,7 +156,7 @@ public sealed class LogMove
         }
 
         _future.LeaderEpochs.CopyFrom(Log.LeaderEpochs);
-        _future.Close(nowMs);
+        _future.Close();
         return true;
     }
 }

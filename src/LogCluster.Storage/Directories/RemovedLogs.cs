@@ -7,13 +7,13 @@ namespace LogCluster.Storage.Directories;
 internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random)
 {
     private readonly Lock _sync = new();
-    private readonly List<(string Name, long DueMs)> _deleting = [];
+    private readonly List<(string Name, DeletionDelay Delay)> _deleting = [];
     private readonly Dictionary<TopicPartition, string> _latestStrays = [];
 
     private string PathOf(string name) => Path.Combine(logDirectory, name);
 
-    /// <param name="dueMs">When to delete the files of a <see cref="PartitionDirectoryKind.Deleting"/> directory.</param>
-    public void Rename(string directory, TopicPartition partition, PartitionDirectoryKind kind, long dueMs)
+    /// <param name="delayMs">How long to keep the files of a <see cref="PartitionDirectoryKind.Deleting"/> directory.</param>
+    public void Rename(string directory, TopicPartition partition, PartitionDirectoryKind kind, long delayMs)
     {
         var name = PartitionDirectoryName.Make(partition, kind, random);
         disk.Rename(directory, PathOf(name));
@@ -27,10 +27,10 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
         }
     }
 
-    public void DeleteLater(string name, long dueMs)
+    public void DeleteLater(string name, long delayMs)
     {
         lock (_sync)
-            _deleting.Add((name, dueMs));
+            _deleting.Add((name, new(delayMs)));
     }
 
     /// <summary>Leaves the strays that the partition has now to the operator.</summary>
@@ -49,13 +49,13 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
         }
     }
 
-    public void Purge(long nowMs)
+    public void Purge(long monotonicMs)
     {
-        List<(string Name, long DueMs)> due;
+        List<(string Name, DeletionDelay Delay)> due;
         lock (_sync)
         {
-            due = [.. _deleting.Where(deleting => deleting.DueMs <= nowMs)];
-            _deleting.RemoveAll(deleting => deleting.DueMs <= nowMs);
+            due = [.. _deleting.Where(deleting => deleting.Delay.IsOver(monotonicMs))];
+            _deleting.RemoveAll(deleting => deleting.Delay.IsOver(monotonicMs));
         }
 
         IOException? fault = null;

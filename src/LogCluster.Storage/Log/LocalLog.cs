@@ -14,11 +14,11 @@ internal sealed class LocalLog
     private volatile bool _closed;
     private long _compactedOffset = -1;
 
-    public LocalLog(IDisk disk, string directory, TopicPartition partition, LogConfig config, LoadedLog loaded, long nowMs)
+    public LocalLog(IDisk disk, string directory, TopicPartition partition, LogConfig config, LoadedLog loaded)
     {
         (Partition, Config, Producers) = (partition, config, loaded.Producers);
         HasChanged = loaded.Report.HasChanges || loaded.LogEndOffset == loaded.Segments[0].BaseOffset;
-        var unflushed = UnflushedParts.Of(disk, directory, loaded, HasChanged, nowMs);
+        var unflushed = UnflushedParts.Of(disk, directory, loaded, HasChanged);
         var segments = new SegmentChanges(disk, directory, Producers, loaded.Snapshots, unflushed);
         Files = new LogFiles(disk, directory, segments, loaded.Epochs, loaded.Snapshots, loaded.Checksums, unflushed);
         _view = new LogView([.. loaded.Segments], loaded.LogStartOffset, loaded.LogEndOffset, FirstUnstableOffset, -1, 0);

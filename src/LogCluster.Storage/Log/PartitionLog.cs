@@ -45,7 +45,7 @@ public sealed class PartitionLog : IDisposable
         var loaded = LogLoader.Load(disk, directory, config, options);
         // Recovery may have truncated compacted records. Those that come into their place are not compacted.
         var compactedOffset = options.CompactedOffset is { } offset ? Math.Min(offset, loaded.LogEndOffset) : (long?)null;
-        var local = new LocalLog(disk, directory, partition, config, loaded, options.NowMs) { CompactedOffset = compactedOffset };
+        var local = new LocalLog(disk, directory, partition, config, loaded) { CompactedOffset = compactedOffset };
         return new PartitionLog(local, loaded.Report);
     }
 
@@ -175,7 +175,7 @@ public sealed class PartitionLog : IDisposable
 
         // A duplicate flushes too: a crash may have prevented the flush of the original.
         if (_local.View.LogEndOffset - RecoveryPoint >= Config.FlushMessages)
-            Flush(nowMs);
+            Flush();
         return staged.Result;
     }
 
@@ -296,16 +296,16 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>
-    public LogUpkeep NextUpkeep(long nowMs)
+    public LogUpkeep NextUpkeep(long monotonicMs)
     {
         lock (_local.Sync)
         {
             return !IsUsable
                 ? LogUpkeep.None
                 : new LogUpkeep(
-                    _local.Files.Unflushed.DueMs(_local.View.LogEndOffset, Config.FlushMs, nowMs),
+                    _local.Files.Unflushed.DueMs(_local.View.LogEndOffset, Config.FlushMs, monotonicMs),
                     RetentionPolicy.DueMs(_local.View, Config),
-                    _local.Files.Segments.NextPurgeMs,
+                    _local.Files.Segments.NextPurgeMs(monotonicMs),
                     _local.Producers.Count > 0
                 );
         }
@@ -358,13 +358,13 @@ public sealed class PartitionLog : IDisposable
     public void TruncateFullyAndStartAt(long offset, long nowMs) => Truncation.TruncateFullyAndStartAt(offset, nowMs);
 
     /// <inheritdoc cref="LogFlusher.Flush"/>
-    public void Flush(long nowMs) => Flusher.Flush(nowMs);
+    public void Flush() => Flusher.Flush();
 
     /// <inheritdoc cref="LogFlusher.FlushIfDue"/>
-    public bool FlushIfDue(long nowMs) => Flusher.FlushIfDue(nowMs);
+    public bool FlushIfDue(long monotonicMs) => Flusher.FlushIfDue(monotonicMs);
 
     /// <inheritdoc cref="LogFlusher.Close"/>
-    public void Close(long nowMs) => Flusher.Close(nowMs);
+    public void Close() => Flusher.Close();
 
     /// <inheritdoc cref="LocalLog.Close"/>
     public void Dispose() => _local.Close();

@@ -16,10 +16,11 @@ internal sealed class SegmentChanges(
     UnflushedParts unflushed
 )
 {
-    private readonly LinkedList<(LogSegment Segment, long DueMs)> _deleted = [];
+    private readonly LinkedList<(LogSegment Segment, DeletionDelay Delay)> _deleted = [];
 
     /// <summary>When the first deleted files may be unlinked; <see cref="LogUpkeep.Never"/> without any.</summary>
-    public long NextPurgeMs => _deleted.Count == 0 ? LogUpkeep.Never : _deleted.Min(deleted => deleted.DueMs);
+    public long NextPurgeMs(long monotonicMs) =>
+        _deleted.Count == 0 ? LogUpkeep.Never : _deleted.Min(deleted => deleted.Delay.EndMs(monotonicMs));
 
     /// <summary>Seals the active segment and adds a new one.</summary>
     /// <param name="isKept">False if the active segment is deleted next: a full disk may have no room for its indexes.</param>
@@ -31,7 +32,7 @@ internal sealed class SegmentChanges(
         {
             // An empty segment whose base offset is too far below the next batches: nothing will ever be appended to it.
             RenameFiles(active);
-            DeleteLater(active, nowMs);
+            DeleteLater(active, delayMs: 0);
             segments = segments[..^1];
         }
         else
@@ -48,11 +49,11 @@ internal sealed class SegmentChanges(
     }
 
     /// <summary>Removes all batches that end at or above the offset; also returns the new log end offset.</summary>
-    public (LogSegment[] Segments, long EndOffset) Truncate(LogView view, long offset, LogConfig config, long nowMs)
+    public (LogSegment[] Segments, long EndOffset) Truncate(LogView view, long offset, LogConfig config)
     {
         var index = view.IndexOf(offset);
         var last = view.Segments[index];
-        Delete(view.Segments[(index + 1)..], config, nowMs);
+        Delete(view.Segments[(index + 1)..], config);
         var (position, endOffset) = SegmentTruncation.FindEnd(last, offset);
         unflushed.OnRemoved(last);
         var truncated = SegmentTruncation.Truncate(disk, directory, config.Indexes, last, position, endOffset);
@@ -60,13 +61,13 @@ internal sealed class SegmentChanges(
     }
 
     /// <param name="keptSnapshot">The start of a segment that takes their place.</param>
-    public void Delete(LogSegment[] segments, LogConfig config, long nowMs, long keptSnapshot = -1)
+    public void Delete(LogSegment[] segments, LogConfig config, long keptSnapshot = -1)
     {
         foreach (var segment in segments)
         {
             // One at a time: its files are open from the rename until it is retired.
             RenameFiles(segment);
-            DeleteLater(segment, nowMs + config.FileDeleteDelayMs);
+            DeleteLater(segment, config.FileDeleteDelayMs);
             if (segment.BaseOffset != keptSnapshot)
                 snapshots.Delete(segment.BaseOffset);
             unflushed.OnRemoved(segment);
@@ -100,9 +101,9 @@ internal sealed class SegmentChanges(
     }
 
     /// <summary>Puts a prepared segment into the place of others.</summary>
-    public LogSegment Replace(IReadOnlyList<LogSegment> old, LogSegment merged, LogConfig config, long nowMs)
+    public LogSegment Replace(IReadOnlyList<LogSegment> old, LogSegment merged, LogConfig config)
     {
-        Delete([.. old], config, nowMs, keptSnapshot: merged.BaseOffset);
+        Delete([.. old], config, keptSnapshot: merged.BaseOffset);
         foreach (
             var name in SegmentFile
                 .Extensions.Select(extension => NameOf(merged, extension))
@@ -120,10 +121,10 @@ internal sealed class SegmentChanges(
     /// <summary>The name that a file of a compacted segment gets in the log.</summary>
     private string NameOf(LogSegment merged, string extension) => new SegmentFile(directory, merged.BaseOffset, extension).Path;
 
-    private void DeleteLater(LogSegment segment, long dueMs)
+    private void DeleteLater(LogSegment segment, long delayMs)
     {
         segment.Retire();
-        _deleted.AddLast((segment, dueMs));
+        _deleted.AddLast((segment, new(delayMs)));
     }
 
     /// <summary>
@@ -151,11 +152,11 @@ internal sealed class SegmentChanges(
     /// <summary>
     /// Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.
     /// </summary>
-    public LogSegment? TakePurgeable(long nowMs)
+    public LogSegment? TakePurgeable(long monotonicMs)
     {
         for (var node = _deleted.First; node is not null; node = node.Next)
         {
-            if (node.Value.DueMs > nowMs || node.Value.Segment.IsLeased)
+            if (!node.Value.Delay.IsOver(monotonicMs) || node.Value.Segment.IsLeased)
                 continue;
             _deleted.Remove(node);
             return node.Value.Segment;

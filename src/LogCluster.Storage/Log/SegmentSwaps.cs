@@ -61,7 +61,7 @@ internal sealed class SegmentSwaps(LocalLog log)
     /// For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only
     /// truncations of these segments matter.
     /// </param>
-    public bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, long nowMs, int? truncations = null)
+    public bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, int? truncations = null)
     {
         lock (log.Sync)
         {
@@ -75,7 +75,7 @@ internal sealed class SegmentSwaps(LocalLog log)
             log.Files.Segments.PrepareReplacement(merged);
             log.ChangeOrFail(() =>
             {
-                var replacement = log.Files.Segments.Replace(old, merged, log.Config, nowMs);
+                var replacement = log.Files.Segments.Replace(old, merged, log.Config);
                 log.PublishWith(log.View.LogStartOffset, [.. segments[..at], replacement, .. segments[(at + old.Count)..]]);
             });
             return true;

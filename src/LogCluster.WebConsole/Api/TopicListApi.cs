@@ -2,6 +2,7 @@ using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
+using LogCluster.Core;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -77,7 +78,7 @@ internal static class TopicListApi
     private static async Task<Reading> ReadAsync(AdminClient admin, Reading? former)
     {
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics.Values;
-        var atMs = admin.NowMs();
+        var atMs = admin.Cluster.Time.MonotonicMs();
         var silent = await admin.Cluster.FindSilentAsync();
         var extents = await TopicSurvey.RunAsync(admin, topics);
         var lags = (await MeasureGroupsAsync(admin))

@@ -188,6 +188,13 @@ public sealed class KeyEffectTests
     public static TheoryData<string, string> DynamicKeys =>
         Rows(effect => ConfigTable.Find(ConfigScope.Broker, effect.Key) is { } key && !DynamicBrokerConfigs.IsReadOnly(key));
 
+    /// <summary>The keys of timeouts and background jobs.</summary>
+    public static TheoryData<string, string> TimedKeys =>
+        Rows(effect =>
+            ConfigTable.Find(ConfigScope.Broker, effect.Key) is not null
+            && effect.Key.Split('.') is [.., "ms"] or [_, "retention" or "cleaner", ..]
+        );
+
     public static TheoryData<string, string> GroupKeys => Rows(effect => GroupKeyOf(effect) is not null);
 
     public static TheoryData<string, string> TopicKeys => Rows(effect => TopicKeyOf(effect) is not null);
@@ -235,6 +242,24 @@ public sealed class KeyEffectTests
         var before = trial.Observe(effect.Probe);
         trial.OfNewGroups = (GroupKeyOf(effect)!, value);
         AssertEffect(effect, before, trial);
+    }
+
+    [Theory]
+    [MemberData(nameof(TimedKeys))]
+    public void A_job_or_a_timeout_goes_on_after_the_wall_clock_has_stepped_either_way(string key, string value)
+    {
+        var effect = Find(key, value);
+        using var steady = new Trial(effect.Replicas, [.. effect.Others, (key, value)]);
+        using var stepping = new Trial(effect.Replicas, [.. effect.Others, (key, value)]);
+        foreach (var hours in (int[])[-30, 60])
+        {
+            var seen = stepping.Observe(trial =>
+            {
+                trial.Skip(hours);
+                return effect.Probe(trial);
+            });
+            Assert.Equal((hours, steady.Observe(effect.Probe)), (hours, seen));
+        }
     }
 
     /// <summary>The rows write again after the restart. Here the state must outlive the start.</summary>

@@ -118,7 +118,7 @@ internal sealed class Trial : IDisposable
 
     public Task WaitAsync(int seconds) => Cluster.Delay(TimeSpan.FromSeconds(seconds));
 
-    /// <summary>Sets the wall clock of node 1 ahead, which costs nothing, unlike hours of heartbeats.</summary>
+    /// <summary>Sets the wall clock of node 1 ahead or back, which costs nothing, unlike hours of heartbeats.</summary>
     public void Skip(int hours) => Machine.ClockSkew += TimeSpan.FromHours(hours);
 
     public void Dispose() => Cluster.Dispose();

@@ -181,6 +181,6 @@ internal sealed class FaultyCluster
         using var marker = new RecordBatchBuilder();
         new EndTransactionMarker(IsCommit: false, CoordinatorEpoch: 0).AppendTo(marker, AbortedProducer, 0, nowMs);
         Assert.True(log.AppendAsLeader(marker.Build().ToArray(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, nowMs).Succeeded);
-        directory.Close(directory.PreviousBrokerEpoch!.Value, nowMs);
+        directory.Close(directory.PreviousBrokerEpoch!.Value);
     }
 }

@@ -66,6 +66,18 @@ public sealed class OffsetsTests
     }
 
     [Fact]
+    public void A_commit_for_a_group_that_has_long_been_empty_gets_its_whole_retention()
+    {
+        Assert.Equal(ErrorCode.None, _groups.Commit(5, _groups.JoinAlone(), "t"));
+        _groups.Pass(SessionMs + (RetentionMs / 2));
+        Assert.Equal(ErrorCode.None, _groups.Commit(9, topic: "reset"));
+        _groups.Pass((RetentionMs / 2) + (2 * CheckMs));
+        Assert.Equal((-1, 9), (_groups.Committed("t"), _groups.Committed("reset")));
+        _groups.Pass(RetentionMs / 2);
+        Assert.Equal(-1, _groups.Committed("reset"));
+    }
+
+    [Fact]
     public void Offsets_of_subscribed_topics_do_not_expire_while_the_group_has_members()
     {
         var member = _groups.JoinAlone();

@@ -36,7 +36,7 @@ internal static class FilesCheck
             var kafka = files.ToDictionary(file => file, File.ReadAllBytes, StringComparer.Ordinal);
             files.ForEach(File.Delete);
             var config = OpenedArchive.Config;
-            PartitionLog.Open(PosixDisk.Instance, directory, log.Partition, config, new LogOpenOptions { RecoveryPoint = 0 }).Close(0);
+            PartitionLog.Open(PosixDisk.Instance, directory, log.Partition, config, new LogOpenOptions { RecoveryPoint = 0 }).Close();
             // Kafka restarted in the middle of a segment, which reset its index interval. So only the aborted transactions of txn can be
             // compared.
             var isRestarted = string.Equals(log.Partition.Topic, "txn", StringComparison.Ordinal);
@@ -83,7 +83,7 @@ internal static class FilesCheck
             at += batch.SizeBytes;
         }
 
-        log.Close(0);
+        log.Close();
         foreach (var (name, bytes) in files)
             Compare(report, $"{line.Text("name")}/{name}", bytes, Path.Combine(directory, name));
         // The checksums are a file of our own, which Kafka ignores.

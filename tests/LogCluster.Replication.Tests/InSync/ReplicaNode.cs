@@ -108,7 +108,7 @@ internal sealed class ReplicaNode : IDisposable
     /// <summary>Gives the node an empty disk for its next start.</summary>
     public void Wipe() => _disk = NewDisk(seed: 0);
 
-    public void Flush() => Partition.Log.Flush(0);
+    public void Flush() => Partition.Log.Flush();
 
     public void WriteHighWatermark() => _directory!.WriteHighWatermarks([KeyValuePair.Create(Name, HighWatermark)]);
 

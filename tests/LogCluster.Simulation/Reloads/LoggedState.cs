@@ -19,6 +19,7 @@ internal static class LoggedState
         nameof(ClassicGroup.MemberJoinedInitially),
         nameof(ClassicGroup.RebalanceStart),
         nameof(ClassicGroup.IsEmptied),
+        nameof(ClassicGroup.SyncedAtMs),
         nameof(ClassicGroup.JoinTimer),
         nameof(ClassicGroup.SyncTimer),
         nameof(ClassicMember.IsNew),
@@ -50,7 +51,7 @@ internal static class LoggedState
 
     public static StateFields OfTransactions(TransactionTable table)
     {
-        var fields = new StateFields("Waiting", nameof(TransactionEntry.Unmarked), nameof(TransactionEntry.ReplacedEpoch));
+        var fields = new StateFields("Waiting", "SeenOpenAtMs", nameof(TransactionEntry.Unmarked), nameof(TransactionEntry.ReplacedEpoch));
         foreach (var entry in table.All)
             fields.Add($"transactional id {entry.Transaction.Id}", entry);
         return fields;

@@ -129,7 +129,7 @@ public static class TransactionMistakeList
 
     private sealed class NeverTimesOut : TransactionRules
     {
-        public override bool HasTimedOut(Transaction transaction, long nowMs) => false;
+        public override bool HasTimedOut(Transaction transaction, long openMs) => false;
     }
 
     private sealed class NeverExhausted : TransactionRules

@@ -318,7 +318,7 @@ public sealed class CompactionTests
     private static LogCompaction Compaction(TestLog test, Action<long>? damaged = null, long keysBytesMax = 1 << 20)
     {
         test.Log.Roll(test.NowMs);
-        test.Log.Flush(test.NowMs);
+        test.Log.Flush();
         return new LogCompaction(
             test.Log,
             CompactionRange.Find(test.Log, test.Log.LogEndOffset, test.NowMs)!.Value,

@@ -52,7 +52,7 @@ public sealed class LogDirectorySetTests
             Assert.True(Append(Create(set, partition)));
         set.WriteHighWatermarks([.. set.Logs.Select(log => (log, log.LogEndOffset))]);
         var places = set.Logs.ToDictionary(log => log.Partition, log => set.Of(log).Path);
-        set.Close(brokerEpoch: 8, 0);
+        set.Close(brokerEpoch: 8);
 
         set = Open();
         Assert.Equal(8, set.PreviousBrokerEpoch);
@@ -73,15 +73,15 @@ public sealed class LogDirectorySetTests
         var set = Open();
         Assert.True(Append(set.All[0].GetOrCreate(partition, isSameTopic ? Topic : new Uuid(5), TestLog.Small, 0)));
         set.All[2].GetOrCreate(partition, Topic, TestLog.Small, 0);
-        set.Close(brokerEpoch: 1, 0);
+        set.Close(brokerEpoch: 1);
         set = Open();
         var assignedId = set.All.Single(directory => directory.Path == assigned).Id;
-        Assert.True(set.SetDuplicatesAside(partition, Topic, assignedId, 0));
+        Assert.True(set.SetDuplicatesAside(partition, Topic, assignedId));
         Assert.Equal(kept, set.Of(Assert.Single(set.Logs)).Path);
         Assert.Single(new[] { "/one", "/three" }.SelectMany(_disk.ListDirectories), name =>
             name.EndsWith("-stray", StringComparison.Ordinal)
         );
-        Assert.False(set.SetDuplicatesAside(partition, Topic, assignedId, 0));
+        Assert.False(set.SetDuplicatesAside(partition, Topic, assignedId));
         set.Dispose();
     }
 
@@ -91,10 +91,10 @@ public sealed class LogDirectorySetTests
         var set = Open();
         var logs = Enumerable.Range(0, 3).Select(partition => Create(set, partition)).ToList();
         _disk.Faults.BrokenDirectory = "/two";
-        Assert.Throws<IOException>(() => logs[1].Flush(0));
+        Assert.Throws<IOException>(() => logs[1].Flush());
         Assert.Equal([set.All[1]], _failed);
         var flushes = _disk.FlushCount;
-        Assert.Throws<IOException>(() => logs[1].Flush(0));
+        Assert.Throws<IOException>(() => logs[1].Flush());
         Assert.Equal(flushes, _disk.FlushCount);
         // The device reports no more faults, but the directory stays offline.
         _disk.Faults.BrokenDirectory = null;
@@ -102,8 +102,8 @@ public sealed class LogDirectorySetTests
         Assert.True(Append(logs[0]));
         Assert.DoesNotContain(set.All[1], Enumerable.Range(3, 4).Select(partition => set.Of(Create(set, partition, set.All[1].Id))));
         set.WriteCheckpoints();
-        set.Delete(new TopicPartition("t", 1), 0);
-        set.Close(brokerEpoch: 5, 0);
+        set.Delete(new TopicPartition("t", 1));
+        set.Close(brokerEpoch: 5);
         Assert.Equal(
             [true, false, true],
             new[] { "/one", "/two", "/three" }.Select(path => _disk.FileExists($"{path}/{CleanShutdownMarker.FileName}"))

@@ -38,7 +38,7 @@ public sealed class LogDirectoryTests
             Append(log);
         log.Retention.AdvanceLogStartOffset(3);
         directory.WriteHighWatermarks([KeyValuePair.Create(Partition, 37L)]);
-        directory.Close(brokerEpoch: 17, 0);
+        directory.Close(brokerEpoch: 17);
 
         directory = Open();
         Assert.Equal(17, directory.PreviousBrokerEpoch);
@@ -68,18 +68,18 @@ public sealed class LogDirectoryTests
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         for (var i = 0; i < 20; i++)
             Append(log);
-        directory.Close(brokerEpoch: 17, 0);
+        directory.Close(brokerEpoch: 17);
 
         // The leader of this epoch appends nothing, and another start removes the epoch again.
         directory = Open();
         directory.Find(Partition)!.AssignLeaderEpoch(new LeaderEpoch(2));
-        directory.Close(brokerEpoch: 18, 0);
+        directory.Close(brokerEpoch: 18);
         Open().Dispose();
         Open();
         _disk.Crash(crash);
         directory = Open();
         Assert.Equal(18, directory.PreviousBrokerEpoch);
-        directory.Close(CleanShutdownMarker.NoBrokerEpoch, 0);
+        directory.Close(CleanShutdownMarker.NoBrokerEpoch);
         Assert.Equal(18, CleanShutdownMarker.Read(_disk, Root));
 
         directory = Open();
@@ -104,8 +104,8 @@ public sealed class LogDirectoryTests
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         Append(log);
         _disk.Faults.FailFlushIn = 1;
-        Assert.Throws<IOException>(() => log.Flush(0));
-        directory.Close(1, 0);
+        Assert.Throws<IOException>(() => log.Flush());
+        directory.Close(1);
         Assert.Null(CleanShutdownMarker.Read(_disk, Root));
         directory = Open();
         Assert.Equal(2, directory.Find(Partition)!.LogEndOffset);
@@ -120,18 +120,18 @@ public sealed class LogDirectoryTests
         Append(directory.GetOrCreate(other, Topic, TestLog.Small, 0));
         var deleted = directory.Find(Partition)!;
         var read = deleted.Read(0, 1000);
-        Assert.True(directory.Delete(Partition, 0));
+        Assert.True(directory.Delete(Partition));
         read.Slice!.CopyTo(0, new byte[read.LengthBytes]);
         read.Slice.Dispose();
         Assert.Equal(ErrorCode.KafkaStorageError, deleted.Read(0, 1000).Error);
         Assert.Equal(ErrorCode.KafkaStorageError, deleted.AppendAsLeader(TestBatch.Of(), new LeaderEpoch(1), AppendOrigin.Client, 0).Error);
-        Assert.False(directory.Delete(Partition, 0));
+        Assert.False(directory.Delete(Partition));
         Assert.Null(directory.Find(Partition));
         var name = Assert.Single(_disk.ListDirectories(Root), name => name.EndsWith("-delete", StringComparison.Ordinal));
         Assert.StartsWith("some.topic-x-3.", name, StringComparison.Ordinal);
         directory.PurgeDeleted(9);
         Assert.Equal(2, _disk.ListDirectories(Root).Count);
-        directory.Close(1, 0);
+        directory.Close(1);
         directory = Open();
         Assert.Equal([other], directory.Logs.Select(log => log.Partition));
         directory.PurgeDeleted(TestBatch.StartMs);
@@ -144,11 +144,11 @@ public sealed class LogDirectoryTests
     {
         var directory = Open();
         Append(directory.GetOrCreate(Partition, Topic, TestLog.Small, 0));
-        directory.MarkStray(Partition, 0);
+        directory.MarkStray(Partition);
         var future = directory.Futures.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         Append(future);
         Append(future);
-        directory.Close(1, 0);
+        directory.Close(1);
         directory = Open();
         Assert.Null(directory.Find(Partition));
         Assert.Equal(4, directory.Futures.Find(Partition)!.LogEndOffset);
@@ -156,7 +156,7 @@ public sealed class LogDirectoryTests
         Assert.Null(directory.Futures.Find(Partition));
         Assert.Equal((4, Topic), (log.LogEndOffset, log.TopicId));
         Append(log);
-        directory.Close(1, 0);
+        directory.Close(1);
         directory = Open();
         Assert.Equal(6, directory.Find(Partition)!.LogEndOffset);
         Assert.Single(_disk.ListDirectories(Root), name => name.EndsWith("-stray", StringComparison.Ordinal));
@@ -168,7 +168,7 @@ public sealed class LogDirectoryTests
         var directory = Open();
         Append(directory.OpenMetadataLog(TestLog.Small, 0));
         Assert.Empty(directory.Logs);
-        directory.Close(1, 0);
+        directory.Close(1);
         directory = Open();
         Assert.Empty(directory.Logs);
         Assert.Equal(2, directory.OpenMetadataLog(TestLog.Small, 0).LogEndOffset);
@@ -182,7 +182,7 @@ public sealed class LogDirectoryTests
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         for (var i = 0; i < 10; i++)
             Append(log);
-        log.Flush(0);
+        log.Flush();
         log.Retention.AdvanceLogStartOffset(11);
         directory.WriteCheckpoints();
         log.TruncateTo(4, 0);
@@ -200,7 +200,7 @@ public sealed class LogDirectoryTests
         var log = directory.GetOrCreate(Partition, Topic, TestLog.Small, 0);
         for (var i = 0; i < 10; i++)
             Append(log);
-        log.Flush(0);
+        log.Flush();
         directory.WriteCheckpoints();
         OffsetCheckpoint.Write(_disk, $"{Root}/{OffsetCheckpoint.CleanerFile}", [KeyValuePair.Create(Partition, 20L)]);
         _disk.CorruptByte($"{log.Directory}/00000000000000000000.log", (4 * TestBatch.Of(2).Length) + RecordBatchLayout.HeaderSizeBytes);

@@ -95,7 +95,7 @@ public sealed class LogMoveCrashTests
             );
             foreach (var (index, directory) in _set.All.Index().Where(entry => entry.Item.Meta is null))
                 directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));
-            _set.SetDuplicatesAside(Partition, new Uuid(4711), _assigned, _nowMs);
+            _set.SetDuplicatesAside(Partition, new Uuid(4711), _assigned);
             _log = _set.GetOrCreate(Partition, new Uuid(4711), _config, _nowMs);
             Assert.Single(_set.Logs);
             Assert.Single(_set.All, directory => _disk.DirectoryExists($"{directory.Path}/{Partition}"));
@@ -104,7 +104,7 @@ public sealed class LogMoveCrashTests
 
         private void Close()
         {
-            _set!.Close(1, _nowMs);
+            _set!.Close(1);
             _durableOffset = _model.LogEndOffset;
         }
 
@@ -122,7 +122,7 @@ public sealed class LogMoveCrashTests
             switch (_random.Next(30))
             {
                 case 0 or 1:
-                    _log!.Flush(_nowMs);
+                    _log!.Flush();
                     _durableOffset = _model.LogEndOffset;
                     break;
                 case 2:
@@ -178,7 +178,7 @@ public sealed class LogMoveCrashTests
             foreach (var directory in _set!.All)
             {
                 directory.Journal.TrySync();
-                directory.MaintainJournal(_nowMs);
+                directory.MaintainJournal();
             }
 
             // A crash fails the log that it interrupts.

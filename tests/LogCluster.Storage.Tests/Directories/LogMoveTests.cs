@@ -107,13 +107,13 @@ public sealed class LogMoveTests : IDisposable
         var log = Create(set);
         Append(log, 20);
         Copy(Begin(set, log, 2));
-        set.Close(1, 0);
+        set.Close(1);
         set = Open();
         log = Create(set);
         var move = Assert.Single(set.Moves);
         Assert.Equal((log.LogEndOffset, "/three"), (move.NextOffset, move.Target.Path));
         Assert.True(set.TryFinish(move, 0));
-        set.Close(1, 0);
+        set.Close(1);
         using var last = Open();
         Assert.Equal("/three", last.Of(Create(last)).Path);
         Assert.Equal(60, Create(last).LogEndOffset);
@@ -128,7 +128,7 @@ public sealed class LogMoveTests : IDisposable
         var log = Create(set);
         Append(log, 20);
         Copy(Begin(set, log, 2));
-        set.Close(1, 0);
+        set.Close(1);
         _disk.DeleteDirectory($"/one/{Partition}");
         set = Open();
         Assert.True(set.HasFuture(Partition));
@@ -180,14 +180,14 @@ public sealed class LogMoveTests : IDisposable
         _disk.Faults.BrokenDirectory = "/one";
         Assert.True(set.TryFinish(move, 0));
         Append(log);
-        log.Flush(0);
+        log.Flush();
         Assert.True(set.All[0].IsOffline);
         set.Dispose();
         // Both directories may have a log now, and the metadata names the second one.
         _disk.Faults.BrokenDirectory = null;
         _disk.Crash(SimulatedDiskCrash.PowerLoss);
         set = Open();
-        set.SetDuplicatesAside(Partition, Topic, set.All[1].Id, 0);
+        set.SetDuplicatesAside(Partition, Topic, set.All[1].Id);
         Assert.Equal((63, "/two"), (Assert.Single(set.Logs).LogEndOffset, set.Of(Create(set)).Path));
         set.Dispose();
     }
@@ -212,7 +212,7 @@ public sealed class LogMoveTests : IDisposable
         using var set = Open();
         Begin(set, Create(set), 1);
         _disk.Faults.BrokenDirectory = "/two";
-        Assert.ThrowsAny<IOException>(() => set.Delete(Partition, 0));
+        Assert.ThrowsAny<IOException>(() => set.Delete(Partition));
         Assert.Null(set.Find(Partition));
         Assert.False(_disk.DirectoryExists($"/one/{Partition}"));
     }
@@ -250,7 +250,7 @@ public sealed class LogMoveTests : IDisposable
     {
         var set = Open();
         Append(Create(set), 5);
-        set.Close(1, 0);
+        set.Close(1);
         set = Open();
         var log = Create(set);
         var move = Begin(set, log, 1);
@@ -279,7 +279,7 @@ public sealed class LogMoveTests : IDisposable
         var log = Create(set);
         log.Config = log.Config with { FlushesInGroups = true };
         Append(log, 5);
-        log.Flush(0);
+        log.Flush();
         var move = Begin(set, log, 1);
         Copy(move);
         var counted = -1L;
@@ -308,7 +308,7 @@ public sealed class LogMoveTests : IDisposable
         var log = Create(set);
         log.Config = log.Config with { Compacts = true };
         Append(log, 50);
-        log.Flush(0);
+        log.Flush();
         Assert.NotNull(CompactionRange.Find(log, log.LogEndOffset, 0));
         var move = Begin(set, log, 1);
         Assert.Null(CompactionRange.Find(log, log.LogEndOffset, 0));

@@ -95,7 +95,7 @@ public sealed class JournalCrashTests
 
         private void Close()
         {
-            _directory!.Close(1, _nowMs);
+            _directory!.Close(1);
             foreach (var tested in _logs)
                 tested.AcknowledgedOffset = tested.Model.LogEndOffset;
         }
@@ -111,7 +111,7 @@ public sealed class JournalCrashTests
                     Acknowledge();
                     break;
                 case 6 or 7:
-                    _directory!.MaintainJournal(_nowMs);
+                    _directory!.MaintainJournal();
                     // A crash fails the log that it interrupts, and the maintenance goes on with the others.
                     if (_logs.Any(each => each.Log!.IsFailed))
                         throw new SimulatedDiskCrashException();

@@ -110,7 +110,7 @@ public sealed class JournalTests
         test.Append(log);
         test.Sync();
         Assert.Equal(0, log.Journal.AcknowledgeableOffset);
-        test.Directory.MaintainJournal(TestBatch.StartMs);
+        test.Directory.MaintainJournal();
         Assert.Equal(2, log.Journal.AcknowledgeableOffset);
         test.CrashAndReopen();
         Assert.Equal(2, test.Log().LogEndOffset);
@@ -126,7 +126,7 @@ public sealed class JournalTests
         {
             test.Append(log);
             test.Sync();
-            test.Directory.MaintainJournal(TestBatch.StartMs);
+            test.Directory.MaintainJournal();
             Assert.InRange(
                 test.JournalFiles.Sum(name => test.Disk.Stat($"{JournaledDirectory.Root}/{name}").LengthBytes),
                 1,
@@ -146,7 +146,7 @@ public sealed class JournalTests
         test.Append(test.Log());
         test.Sync();
         Assert.NotEmpty(test.JournalFiles);
-        test.Directory.Close(1, TestBatch.StartMs);
+        test.Directory.Close(1);
         Assert.Empty(test.JournalFiles);
         test.Reopen();
         Assert.Equal((true, 1), (test.Directory.WasCleanlyClosed, test.Log().LogEndOffset));
@@ -189,7 +189,7 @@ public sealed class JournalTests
         test.Disk.CorruptByte($"{JournaledDirectory.Root}/{test.JournalFiles[0]}", 100);
         test.Reopen();
         Assert.Equal([log.Partition], test.Directory.JournalReport.Incomplete);
-        test.Directory.MaintainJournal(TestBatch.StartMs);
+        test.Directory.MaintainJournal();
         Assert.EndsWith(".damaged", Assert.Single(test.JournalFiles), StringComparison.Ordinal);
     }
 
@@ -221,7 +221,7 @@ public sealed class JournalTests
         var log = test.Log();
         test.Append(log);
         test.Sync();
-        test.Directory.Delete(log.Partition, TestBatch.StartMs);
+        test.Directory.Delete(log.Partition);
         log = test.Directory.GetOrCreate(log.Partition, new Uuid(99), JournaledDirectory.Config, TestBatch.StartMs);
         test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
         test.Disk.DeleteFile($"{log.Directory}/partition.metadata");
@@ -279,7 +279,7 @@ public sealed class JournalTests
             test.Sync();
         }
 
-        test.Directory.Close(1, TestBatch.StartMs);
+        test.Directory.Close(1);
         test.Disk.Allow();
         test.Reopen();
         Assert.Equal((1, 201), (test.Log("a").LogEndOffset, test.Log("bb").LogEndOffset));
@@ -296,7 +296,7 @@ public sealed class JournalTests
         test.Disk.Faults.Unreadable = path => path.StartsWith(logs[0].Directory, StringComparison.Ordinal);
         test.Reopen();
         test.Log("bb").TruncateTo(0, TestBatch.StartMs);
-        test.Directory.Close(1, TestBatch.StartMs);
+        test.Directory.Close(1);
         test.Reopen();
         Assert.Equal(0, test.Log("bb").LogEndOffset);
     }
@@ -316,7 +316,7 @@ public sealed class JournalTests
         var other = PartitionLog.Open(test.Disk, log.Directory, log.Partition, JournaledDirectory.Config, options);
         other.TruncateTo(2, TestBatch.StartMs);
         Assert.True(other.AppendAsLeader(TestBatch.Of(), new LeaderEpoch(7), AppendOrigin.Client, TestBatch.StartMs).Succeeded);
-        other.Close(TestBatch.StartMs);
+        other.Close();
         test.Reopen();
         Assert.Equal(3, test.Log().LogEndOffset);
     }

@@ -54,7 +54,7 @@ internal sealed class JournaledDirectory
     public PartitionLog Log(string topic = "t")
     {
         var log = Directory.GetOrCreate(new TopicPartition(topic, 0), new Uuid((ulong)topic.Length), Config, TestBatch.StartMs);
-        Directory.MaintainJournal(TestBatch.StartMs);
+        Directory.MaintainJournal();
         return log;
     }
 

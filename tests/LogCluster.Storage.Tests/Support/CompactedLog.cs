@@ -82,7 +82,7 @@ internal sealed class CompactedLog
         switch (_random.Next(24))
         {
             case 0 or 1:
-                Log.Flush(NowMs);
+                Log.Flush();
                 HighWatermark = Log.LogEndOffset;
                 Log.OnHighWatermarkAdvanced(HighWatermark);
                 break;
@@ -98,7 +98,7 @@ internal sealed class CompactedLog
                 _directory!.WriteCheckpoints();
                 break;
             case 5 when _random.Next(4) == 0:
-                _directory!.Close(1, NowMs);
+                _directory!.Close(1);
                 Open();
                 break;
             case > 5 and < 12:

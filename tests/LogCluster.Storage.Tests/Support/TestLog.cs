@@ -55,7 +55,7 @@ internal sealed class TestLog
     public void Reopen()
     {
         var logStartOffset = Log.LogStartOffset;
-        Log.Close(NowMs);
+        Log.Close();
         Log = Open(logStartOffset: logStartOffset);
     }
 

@@ -62,6 +62,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>When the group entered its state; null if the record has an old version.</summary>
     public long? StateTimestampMs { get; private set; }
 
+    /// <summary>When the members got their assignments, on the monotonic clock of the host; 0 if that was under an earlier coordinator.</summary>
+    public long SyncedAtMs { get; set; }
+
     /// <summary>The topics that the members of a consumer group subscribe to; null when they are unknown.</summary>
     public IReadOnlySet<string>? SubscribedTopics { get; set; }
 
@@ -271,8 +274,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     {
         if (ProtocolType is null)
             return offset.CommitTimestampMs;
+        // Kafka counts only from the last member's leaving, and so deletes a later commit, such as a reset, before its time.
         if (IsEmpty)
-            return StateTimestampMs ?? offset.CommitTimestampMs;
+            return Math.Max(StateTimestampMs ?? 0, offset.CommitTimestampMs);
         return State == ClassicGroupState.Stable && IsConsumerGroup && SubscribedTopics is not null ? offset.CommitTimestampMs : null;
     }
 
@@ -288,7 +292,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
 
-    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Holds.HasRevokedAll(this, decision.NowMs);
+    protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Holds.HasRevokedAll(this, decision.Timers.ElapsedMs);
 
     public override void Resume(GroupDecisionBuilder decision) => Sessions.Resume(this, decision);
 

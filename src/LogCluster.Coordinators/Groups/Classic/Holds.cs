@@ -35,11 +35,11 @@ internal static class Holds
     }
 
     /// <summary>A cooperative member commits and joins again after it has got the empty assignment (KIP-429).</summary>
-    public static bool HasRevokedAll(ClassicGroup group, long nowMs) =>
+    public static bool HasRevokedAll(ClassicGroup group, long monotonicMs) =>
         group.State == ClassicGroupState.Stable
         && IsEmptied(group)
         && (
-            nowMs - group.StateTimestampMs > group.RebalanceTimeoutMs
+            monotonicMs - group.SyncedAtMs > group.RebalanceTimeoutMs
             || group.Members.All(member => ConsumerProtocol.ReadSubscription(member.MetadataOf(group.Protocol))?.Owned().Any() != true)
         );
 

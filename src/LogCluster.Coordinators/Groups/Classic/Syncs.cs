@@ -60,6 +60,7 @@ internal static class Syncs
         var waiting = member.PendingSync = new DeferredReply<SyncGroupResponse>();
         if (group.IsLeader(member.Id))
         {
+            group.SyncedAtMs = decision.Timers.ElapsedMs;
             Distribute(group, sync.Assignments, decision);
             Rebalances.Report(group, decision);
         }

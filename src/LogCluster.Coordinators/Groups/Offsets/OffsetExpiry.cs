@@ -1,8 +1,8 @@
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Finds committed offsets that have expired (KIP-211). For an empty group the retention time starts when the last member leaves. It starts
-/// with the commit for a simple group, and for topics that a stable group does not subscribe to.
+/// Finds committed offsets that have expired (KIP-211). For an empty group the retention time starts when the last member leaves, or with
+/// a later commit. It starts with the commit for a simple group, and for topics that a stable group does not subscribe to.
 /// </summary>
 internal static class OffsetExpiry
 {

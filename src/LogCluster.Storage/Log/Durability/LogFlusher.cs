@@ -9,9 +9,9 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
     /// <summary>
     /// Makes all appended batches durable and advances the recovery point. Appends continue meanwhile. A failure fails the log.
     /// </summary>
-    public void Flush(long nowMs) => FinishFlush(BeginFlush(nowMs));
+    public void Flush() => FinishFlush(BeginFlush());
 
-    public FlushPlan BeginFlush(long nowMs)
+    public FlushPlan BeginFlush()
     {
         lock (log.Sync)
         {
@@ -23,7 +23,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             // A start trusts the indexes of the segments that this flush takes below the recovery point.
             if (log.Files.Unflushed.HasNames)
                 log.Files.Checksums.Write(log.View.Segments);
-            return log.Files.Unflushed.Plan(log.View, nowMs);
+            return log.Files.Unflushed.Plan(log.View);
         }
     }
 
@@ -60,15 +60,15 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
     /// <summary>
     /// Flushes when the oldest unflushed append may be older than flush.ms, or segments were sealed since the last flush.
     /// </summary>
-    public bool FlushIfDue(long nowMs)
+    public bool FlushIfDue(long monotonicMs)
     {
         lock (log.Sync)
         {
-            if (!log.IsUsable || !log.Files.Unflushed.IsDue(log.View.LogEndOffset, log.Config.FlushMs, nowMs))
+            if (!log.IsUsable || !log.Files.Unflushed.IsDue(log.View.LogEndOffset, log.Config.FlushMs, monotonicMs))
                 return false;
         }
 
-        Flush(nowMs);
+        Flush();
         return true;
     }
 
@@ -82,7 +82,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
     /// <summary>
     /// Writes and flushes everything, indexes and producer state included, and closes the log. The next open needs no recovery.
     /// </summary>
-    public void Close(long nowMs)
+    public void Close()
     {
         lock (log.Sync)
         {
@@ -90,7 +90,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
                 return;
             Save();
             if (HasUnflushed)
-                Flush(nowMs);
+                Flush();
             log.Close();
         }
     }

@@ -12,14 +12,16 @@ namespace LogCluster.Storage;
 /// truncation does not move the recovery point, as it did not cover the records appended since.
 /// </para>
 /// </summary>
-internal sealed class UnflushedParts(IDisk disk, string directory, long recoveryPoint, long nowMs)
+internal sealed class UnflushedParts(IDisk disk, string directory, long recoveryPoint)
 {
     private readonly List<LogSegment> _sealed = [];
 
     /// <summary>Snapshots and the file of the leader epochs, each with the count of changed names after it was written.</summary>
     private readonly List<(string Path, long NameChanges)> _smallFiles = [];
     private long _recoveryPoint = recoveryPoint;
-    private long _lastFlushMs = nowMs;
+
+    /// <summary>When maintenance last saw the log flushed, on the monotonic clock; null until its first look after a flush.</summary>
+    private long? _lastFlushMs;
     private int _truncations;
 
     /// <summary>How many names in the directory have changed, and how many of these changes are durable.</summary>
@@ -29,9 +31,9 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
 
     /// <summary>Finds what is not flushed in a log that was just opened.</summary>
     /// <param name="isUnclean">Only the recovery point tells what was flushed.</param>
-    public static UnflushedParts Of(IDisk disk, string directory, LoadedLog loaded, bool isUnclean, long nowMs)
+    public static UnflushedParts Of(IDisk disk, string directory, LoadedLog loaded, bool isUnclean)
     {
-        var parts = new UnflushedParts(disk, directory, loaded.RecoveryPoint, nowMs);
+        var parts = new UnflushedParts(disk, directory, loaded.RecoveryPoint);
         parts.OnNamesChanged(isUnclean);
         parts._sealed.AddRange(loaded.Unflushed);
         parts._isDirectoryNew = isUnclean && loaded.RecoveryPoint == 0;
@@ -74,25 +76,25 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
 
     public void OnTruncated(long logEndOffset) => Volatile.Write(ref _recoveryPoint, Math.Min(_recoveryPoint, logEndOffset));
 
-    public bool IsDue(long logEndOffset, long flushMs, long nowMs)
+    public bool IsDue(long logEndOffset, long flushMs, long monotonicMs)
     {
-        if (_recoveryPoint == logEndOffset)
-            _lastFlushMs = nowMs;
-        return _sealed.Count > 0 || nowMs - _lastFlushMs >= flushMs;
+        if (_recoveryPoint == logEndOffset || _lastFlushMs is null)
+            _lastFlushMs = monotonicMs;
+        return _sealed.Count > 0 || monotonicMs - _lastFlushMs >= flushMs;
     }
 
     /// <summary>When <see cref="IsDue"/> becomes true; <see cref="LogUpkeep.Never"/> with nothing to flush.</summary>
-    public long DueMs(long logEndOffset, long flushMs, long nowMs)
+    public long DueMs(long logEndOffset, long flushMs, long monotonicMs)
     {
-        if (IsDue(logEndOffset, flushMs, nowMs))
-            return nowMs;
-        return _recoveryPoint == logEndOffset ? LogUpkeep.Never : LogUpkeep.After(_lastFlushMs, flushMs);
+        if (IsDue(logEndOffset, flushMs, monotonicMs))
+            return monotonicMs;
+        return _recoveryPoint == logEndOffset ? LogUpkeep.Never : LogUpkeep.After(_lastFlushMs!.Value, flushMs);
     }
 
     /// <summary>Plans a flush of everything that is unflushed now. The plan leases the segments until it has run.</summary>
-    public FlushPlan Plan(LogView view, long nowMs)
+    public FlushPlan Plan(LogView view)
     {
-        _lastFlushMs = nowMs;
+        _lastFlushMs = null;
         var active = view.Segments[^1];
         var plan = new FlushPlan(disk, directory, view.LogEndOffset, _truncations, HasNames ? _nameChanges : null)
         {

@@ -97,7 +97,7 @@ public sealed class SegmentRepair : IDisposable
     /// aborted transaction, whose records would look committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>,
     /// also if the file of the copy lacks what was appended.
     /// </summary>
-    public bool TryFinish(long nowMs)
+    public bool TryFinish()
     {
         if (_damaged.Transactions.Load() is not { } aborted || !_aborts.IsSubsetOf(aborted.Select(transaction => transaction.LastOffset)))
             return false;
@@ -106,7 +106,7 @@ public sealed class SegmentRepair : IDisposable
         _copy.Seal();
         _copy.Flush(isSealed: true);
         _copy.File.CheckContent(_copy.Path, _copy.SizeBytes, _checksum);
-        return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.Swaps.TryReplace([_damaged], _copy, nowMs);
+        return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.Swaps.TryReplace([_damaged], _copy);
     }
 
     /// <summary>Deletes the files, unless they have their place in the log.</summary>

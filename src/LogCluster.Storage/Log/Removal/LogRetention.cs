@@ -80,7 +80,7 @@ public sealed class LogRetention
             finally
             {
                 if (renamed > 0)
-                    _log.ChangeOrFail(() => RemoveFirstSegments(renamed, nowMs));
+                    _log.ChangeOrFail(() => RemoveFirstSegments(renamed));
             }
 
             return count;
@@ -101,12 +101,12 @@ public sealed class LogRetention
         }
     }
 
-    private void RemoveFirstSegments(int count, long nowMs)
+    private void RemoveFirstSegments(int count)
     {
         Invariant.Check(count > 0 && count < _log.View.Segments.Length);
         var (deleted, kept) = (_log.View.Segments[..count], _log.View.Segments[count..]);
         _log.PublishWith(Math.Max(_log.View.LogStartOffset, kept[0].BaseOffset), kept);
-        _log.Files.Segments.Delete(deleted, _log.Config, nowMs);
+        _log.Files.Segments.Delete(deleted, _log.Config);
         OnLogStartAdvanced();
     }
 
@@ -120,13 +120,13 @@ public sealed class LogRetention
     /// Unlinks the files of segments that were deleted file.delete.delay.ms ago and have no readers; returns how many segments. Appends
     /// continue meanwhile, because the system takes long to free a large file.
     /// </summary>
-    public int PurgeDeleted(long nowMs)
+    public int PurgeDeleted(long monotonicMs)
     {
         for (var purged = 0; ; purged++)
         {
             LogSegment? due;
             lock (_log.Sync)
-                due = _log.Files.Segments.TakePurgeable(nowMs);
+                due = _log.Files.Segments.TakePurgeable(monotonicMs);
             if (due is null)
                 return purged;
             try

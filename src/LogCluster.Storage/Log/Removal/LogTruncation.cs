@@ -59,7 +59,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     private void StartAt(long offset, long nowMs)
     {
         journal.Tail?.Truncate(0);
-        log.Files.Segments.Delete(log.View.Segments, log.Config, nowMs);
+        log.Files.Segments.Delete(log.View.Segments, log.Config);
         log.Files.Snapshots.DeleteAll();
         log.Files.Epochs.Clear();
         var segment = LogSegment.Create(log.Files.Disk, log.Files.Directory, offset, log.Config.Indexes, nowMs);
@@ -70,7 +70,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     private void EndNear(long offset, long nowMs)
     {
         journal.Tail?.Truncate(offset);
-        var (segments, endOffset) = log.Files.Segments.Truncate(log.View, offset, log.Config, nowMs);
+        var (segments, endOffset) = log.Files.Segments.Truncate(log.View, offset, log.Config);
         Invariant.Check(endOffset <= offset);
         OnTruncated(segments, Math.Min(log.View.LogStartOffset, endOffset), endOffset, nowMs);
     }

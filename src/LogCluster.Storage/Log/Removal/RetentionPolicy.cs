@@ -97,12 +97,12 @@ internal static class RetentionPolicy
 }
 
 /// <summary>
-/// When a log next needs maintenance, in ms since 1970; <see cref="Never"/> for what it does not need. Work that is due may still change
-/// nothing: the high watermark may prevent it.
+/// When a log next needs maintenance; <see cref="Never"/> for what it does not need. Work that is due may still change nothing: the high
+/// watermark may prevent it.
 /// </summary>
-/// <param name="FlushMs">When to flush, by flush.ms or because segments were sealed.</param>
-/// <param name="RetentionMs">When the first segment can be deleted.</param>
-/// <param name="UnlinkMs">When the files of deleted segments can be unlinked.</param>
+/// <param name="FlushMs">When to flush, by flush.ms or because segments were sealed. On the monotonic clock.</param>
+/// <param name="RetentionMs">When the first segment can be deleted. On the wall clock, like the timestamps of its records.</param>
+/// <param name="UnlinkMs">When the files of deleted segments can be unlinked. On the monotonic clock.</param>
 /// <param name="HasProducers">Whether there are producers that will expire.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct LogUpkeep(long FlushMs, long RetentionMs, long UnlinkMs, bool HasProducers)
@@ -112,5 +112,19 @@ public readonly record struct LogUpkeep(long FlushMs, long RetentionMs, long Unl
     public static LogUpkeep None { get; } = new(Never, Never, Never, HasProducers: false);
 
     /// <summary>Adds a delay to a time; <see cref="Never"/> instead of an overflow.</summary>
-    internal static long After(long timeMs, long delayMs) => delayMs >= Never - Math.Max(timeMs, 0) ? Never : timeMs + delayMs;
+    public static long After(long timeMs, long delayMs) => delayMs >= Never - Math.Max(timeMs, 0) ? Never : timeMs + delayMs;
+}
+
+/// <summary>
+/// The wait of deleted files for <c>file.delete.delay.ms</c>. It begins when maintenance first looks at it, so the many changes that delete
+/// files need no monotonic clock. Under the lock of its owner.
+/// </summary>
+internal sealed class DeletionDelay(long delayMs)
+{
+    private long? _endMs;
+
+    /// <summary>When the wait ends, on the monotonic clock.</summary>
+    public long EndMs(long monotonicMs) => _endMs ??= LogUpkeep.After(monotonicMs, delayMs);
+
+    public bool IsOver(long monotonicMs) => EndMs(monotonicMs) <= monotonicMs;
 }
