@@ -16,6 +16,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     private readonly LastProducerBatches _producers = new();
     private readonly SortedDictionary<long, string> _snapshots = [];
     private readonly HashSet<long> _snapshotOffsets = [];
+    private readonly GaplessRange _gapless = new(PosixDisk.Instance, directory);
     private List<EpochStart>? _epochs;
     private bool _hasEpochFault;
     private bool _isCompacted = mayHaveGaps;
@@ -32,6 +33,9 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
 
     /// <summary>The leader epoch of the last batch; -1 if there is none.</summary>
     public int LastEpoch { get; private set; } = -1;
+
+    /// <summary>A replica that has copied a compacted log has its gaps, but no entry in the cleaner's checkpoint.</summary>
+    private bool MayBeCopyOfCompacted => partition.Topic != LogDirectory.MetadataTopic;
 
     public void Run(CancellationToken cancellation)
     {
@@ -104,8 +108,8 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
                 $"starts at offset {file.BaseOffset}, but the segment before ends at {_nextOffset - 1}",
                 offset: file.BaseOffset
             );
-        else if (_nextOffset >= 0 && _nextOffset < file.BaseOffset && !_isCompacted)
-            report.Add(file.FilePath, $"offsets {_nextOffset} to {file.BaseOffset - 1} are missing before it", offset: _nextOffset);
+        else if (_nextOffset >= 0 && _nextOffset < file.BaseOffset)
+            CheckGapBefore(file);
         _nextOffset = Math.Max(_nextOffset, file.BaseOffset);
         using var reader = new BatchReader(opened, 0, (int)opened.Length);
         while (reader.MoveNext())
@@ -118,6 +122,17 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
 
         return segment;
     }
+
+    private void CheckGapBefore(DataFile segment)
+    {
+        _isCompacted |= MayBeCopyOfCompacted && !_gapless.Contains(segment.BaseOffset);
+        if (!_isCompacted)
+            report.Add(segment.FilePath, $"offsets {_nextOffset} to {segment.BaseOffset - 1} are missing before it", offset: _nextOffset);
+    }
+
+    /// <summary>A disk that changes the offset of a batch also makes a gap before it. But then the batch overlaps what follows.</summary>
+    private static bool IsOffsetConfirmed(BatchReader reader, long nextBase) =>
+        (reader.PeekNext()?.BaseOffset ?? nextBase) is var next and not long.MaxValue && next >= reader.Header.NextOffset;
 
     private void CheckBatch(CheckedSegment segment, BatchReader reader, long nextBase)
     {
@@ -149,6 +164,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
             );
         CheckSnapshotsUpTo(header.BaseOffset);
         CheckRecords(segment, reader);
+        _isCompacted |= header.BaseOffset > _nextOffset && MayBeCopyOfCompacted && IsOffsetConfirmed(reader, nextBase);
         if (header.BaseOffset > _nextOffset && !_isCompacted)
             report.Add(
                 path,

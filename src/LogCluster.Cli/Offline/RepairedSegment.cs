@@ -43,7 +43,7 @@ internal sealed class RepairedSegment
             position = Math.Max(AddFrom(found), found + 1);
         // The offsets that the last segment had must not be used again.
         var end = endOffset ?? Math.Min(log.EndOffset, _endOffset);
-        if (end > _nextOffset && (position < fileBytes || endOffset is null || !log.MayHaveGaps))
+        if (end > _nextOffset && (position < fileBytes || endOffset is null || (!log.MayHaveGaps && log.Gapless.Contains(end))))
             Replace(end);
         else if (position < fileBytes)
             AddStep(0, "removed: an incomplete batch at the end");
@@ -214,7 +214,7 @@ internal readonly record struct SegmentPart(int From, int To, byte[]? Added)
 /// <summary>The facts about a log that a repair takes from files other than its segments.</summary>
 /// <param name="EndOffset">The checkpoints say that the log had all offsets below it.</param>
 /// <param name="MayHaveGaps">The log was compacted.</param>
-internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset, bool MayHaveGaps)
+internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset, bool MayHaveGaps, GaplessRange Gapless)
 {
     /// <summary>The last epoch of each producer before the batch that is repaired.</summary>
     public Dictionary<long, short> ProducerEpochs { get; } = [];
@@ -229,7 +229,8 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
         return new KnownLog(
             epochs,
             endOffset,
-            OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal)
+            OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal),
+            new GaplessRange(PosixDisk.Instance, Path.Combine(directory, partition.ToString()))
         );
 
         long? OffsetIn(string file) =>

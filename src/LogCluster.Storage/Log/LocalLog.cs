@@ -20,7 +20,7 @@ internal sealed class LocalLog
         HasChanged = loaded.Report.HasChanges || loaded.LogEndOffset == loaded.Segments[0].BaseOffset;
         var unflushed = UnflushedParts.Of(disk, directory, loaded, HasChanged);
         var segments = new SegmentChanges(disk, directory, Producers, loaded.Snapshots, unflushed);
-        Files = new LogFiles(disk, directory, segments, loaded.Epochs, loaded.Snapshots, loaded.Checksums, unflushed);
+        Files = new LogFiles(disk, directory, segments, loaded.Epochs, loaded.Snapshots, loaded.Checksums, loaded.Gapless, unflushed);
         _view = new LogView([.. loaded.Segments], loaded.LogStartOffset, loaded.LogEndOffset, FirstUnstableOffset, -1, 0);
     }
 
@@ -79,8 +79,12 @@ internal sealed class LocalLog
         }
     }
 
-    public void RollAt(long baseOffset, long nowMs, bool keepsActive = true) =>
-        Publish(Files.Segments.Roll(_view, baseOffset, Config, nowMs, keepsActive), _view.LogStartOffset, _view.LogEndOffset, -1, 0);
+    public void RollAt(long baseOffset, long nowMs, bool keepsActive = true)
+    {
+        var segments = Files.Segments.Roll(_view, baseOffset, Config, nowMs, keepsActive);
+        Files.Gapless.Extend(baseOffset == _view.LogEndOffset ? Active.BaseOffset : baseOffset, baseOffset);
+        Publish(segments, _view.LogStartOffset, _view.LogEndOffset, -1, 0);
+    }
 
     public void Publish(LogSegment[] segments, long logStartOffset, long logEndOffset, long lastAppendOffset, int lastAppendPosition)
     {
@@ -132,5 +136,6 @@ internal sealed record LogFiles(
     LeaderEpochHistory Epochs,
     ProducerSnapshotFiles Snapshots,
     TransactionIndexChecksums Checksums,
+    GaplessRange Gapless,
     UnflushedParts Unflushed
 );

@@ -59,6 +59,8 @@ public sealed class PartitionLog : IDisposable
 
     internal SegmentSwaps Swaps { get; }
 
+    internal GaplessRange Gapless => _local.Files.Gapless;
+
     public TopicPartition Partition => _local.Partition;
 
     public string Directory => _local.Files.Directory;

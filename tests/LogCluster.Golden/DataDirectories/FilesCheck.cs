@@ -90,7 +90,7 @@ internal static class FilesCheck
         var extra = Directory
             .GetFiles(directory)
             .Select(Path.GetFileName)
-            .Except([.. files.Keys, "txnindex-checksums"], StringComparer.Ordinal)
+            .Except([.. files.Keys, "txnindex-checksums", "gapless-range"], StringComparer.Ordinal)
             .ToList();
         if (extra.Count > 0)
             report.Fail($"{line.Text("name")}: {string.Join(", ", extra)} should not be there");

@@ -20,11 +20,18 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
                 log.Files.Unflushed.OnWritten(snapshot);
             if (log.Files.Epochs.TakeUnflushed() is { } epochs)
                 log.Files.Unflushed.OnWritten(epochs);
+            WriteGaplessRange();
             // A start trusts the indexes of the segments that this flush takes below the recovery point.
             if (log.Files.Unflushed.HasNames)
                 log.Files.Checksums.Write(log.View.Segments);
             return log.Files.Unflushed.Plan(log.View);
         }
+    }
+
+    private void WriteGaplessRange()
+    {
+        if (log.Files.Gapless.Write() is { } path)
+            log.Files.Unflushed.OnWritten(path);
     }
 
     /// <param name="isDone">The whole disk was flushed since the plan was made.</param>
@@ -110,6 +117,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
                 log.Files.Unflushed.OnNamesChanged();
             }
 
+            WriteGaplessRange();
             if (log.HasChanged)
                 log.Files.Checksums.Write(log.View.Segments);
             log.ChangeOrFail(() => log.Files.Snapshots.WriteIfNewer(log.Producers, log.View.BaseOffset));

@@ -145,8 +145,9 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// Whether a segment may end before the next one starts, at this offset. Only Kafka's compaction leaves such gaps; elsewhere the
-    /// segment has lost its end, or a segment is missing.
+    /// Whether a segment may end before the next one starts, at this offset. Only Kafka leaves such gaps, when it compacts a log or copies
+    /// a compacted one. Elsewhere the segment has lost its end, or a segment is missing.
     /// </summary>
-    internal static bool MayHaveGapBefore(PartitionLog log, long offset) => log.Config.Compacts || offset <= (log.CompactedOffset ?? 0);
+    internal static bool MayHaveGapBefore(PartitionLog log, long offset) =>
+        log.Config.Compacts || offset <= (log.CompactedOffset ?? 0) || !log.Gapless.Contains(offset);
 }

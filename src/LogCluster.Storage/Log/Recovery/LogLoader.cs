@@ -22,6 +22,7 @@ internal sealed class LogLoader
     private readonly ProducerStateTable _producers;
     private readonly ProducerSnapshotFiles _snapshots;
     private readonly TransactionIndexChecksums _transactionIndexChecksums;
+    private readonly GaplessRange _gapless;
     private readonly LeaderEpochHistory _epochs;
     private bool _epochsLost;
     private readonly List<LogSegment> _unflushed = [];
@@ -44,6 +45,7 @@ internal sealed class LogLoader
         _producers = new ProducerStateTable();
         _snapshots = new ProducerSnapshotFiles(disk, directory, _files.SnapshotOffsets);
         _transactionIndexChecksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
+        _gapless = new GaplessRange(disk, directory, _files.HasGaplessRange);
         var epochs = LeaderEpochCheckpoint.Read(disk, directory);
         _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []);
         _epochsLost = epochs is null;
@@ -86,6 +88,7 @@ internal sealed class LogLoader
             _producers,
             _snapshots,
             _transactionIndexChecksums,
+            _gapless,
             _epochs,
             _report
         );
@@ -275,7 +278,7 @@ internal sealed class LogLoader
         else
             segment.Transactions.FinishRebuild(knownAborts, keptAborts);
         _report.HeadersCorrected += scan.HeadersCorrected;
-        var isShort = index < segments.Count - 1 && endOffset != nextBase && nextBase > (_options.CompactedOffset ?? 0);
+        var isShort = index < segments.Count - 1 && endOffset != nextBase && !MayHaveGapBefore(nextBase);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
         var truncated = isDamaged && mayTruncate;
         if (truncated)
@@ -284,6 +287,9 @@ internal sealed class LogLoader
             segment.KeepUnreadTail(fileBytes);
         if (mayTruncate)
             segment.OnRecovered();
+        // The file of the range lacks the rolls since the last flush.
+        if (mayTruncate && endOffset == nextBase && !_gapless.Contains(nextBase))
+            _gapless.Extend(segment.BaseOffset, nextBase);
 
         if (!truncated && index < segments.Count - 1)
         {
@@ -300,6 +306,10 @@ internal sealed class LogLoader
         _report.IndexesRebuilt++;
         return (endOffset, truncated);
     }
+
+    /// <summary>Above the recovery point a crash may have taken the end of a segment, whichever program wrote it.</summary>
+    private bool MayHaveGapBefore(long baseOffset) =>
+        baseOffset <= _options.CompactedOffset || (baseOffset <= _options.RecoveryPoint && !_gapless.Contains(baseOffset));
 
     private static AbortedTransaction[] KnownAborts(LogSegment segment)
     {
@@ -429,8 +439,8 @@ public readonly record struct LogOpenOptions
     public long HighWatermark { get; init; }
 
     /// <summary>
-    /// The offset from the cleaner's checkpoint. Below it the log was compacted, so segments may have lost their last batches. A gap
-    /// between two later segments means that the first one lost its end in a crash. Null for a log that was never compacted.
+    /// The offset from the cleaner's checkpoint. Below it the log was compacted, so segments may have lost their last batches. Null for a
+    /// log that this replica has never compacted; it may still be a copy of a compacted one.
     /// </summary>
     public long? CompactedOffset { get; init; }
 
@@ -486,6 +496,7 @@ internal sealed record LoadedLog(
     ProducerStateTable Producers,
     ProducerSnapshotFiles Snapshots,
     TransactionIndexChecksums Checksums,
+    GaplessRange Gapless,
     LeaderEpochHistory Epochs,
     LogRecoveryReport Report
 );

@@ -31,6 +31,8 @@ internal sealed class PartitionFiles
 
     public bool HasTransactionIndex(long baseOffset) => Has(baseOffset, SegmentFile.TransactionIndex);
 
+    public bool HasGaplessRange => _names.Contains(GaplessRange.FileName);
+
     public bool HasTransactionIndexChecksums => _names.Contains(TransactionIndexChecksums.FileName);
 
     private bool Has(long baseOffset, string extension) => _names.Contains($"{baseOffset:D20}{extension}");
