@@ -111,9 +111,8 @@ public sealed class ExchangeClient(AdminClient admin)
         IEnumerable<KeyValuePair<string, string>> config
     )
     {
-        var replicas = (await RequireTargetsAsync(bindings)).Max(topic =>
-            (short?)topic.Partitions.Min(partition => partition.Replicas.Count)
-        );
+        var widest = (await RequireTargetsAsync(bindings)).MaxBy(topic => topic.Partitions.Min(partition => partition.Replicas.Count));
+        short? replicas = widest is null ? null : await admin.Reassignments.ReplicationFactorOfAsync(widest);
         var settings = new Dictionary<string, string>(StringComparer.Ordinal)
         {
             [TypeKey] = type,

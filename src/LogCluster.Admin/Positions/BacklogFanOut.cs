@@ -76,7 +76,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     public async Task<ExchangeInfo> BeginAsync(int partitionCount)
     {
         var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
-        var replicas = (short)metadata.Require(topic).Partitions.Min(partition => partition.Replicas.Count);
+        var replicas = await admin.Reassignments.ReplicationFactorOfAsync(metadata.Require(topic));
         var durability = (await admin.Configs.ReadTopicsAsync([topic], "min.insync.replicas", "flush.policy"))
             .Select(setting => KeyValuePair.Create(setting.Key, setting.Value))
             .ToList();

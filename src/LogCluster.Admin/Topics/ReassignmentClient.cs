@@ -75,6 +75,18 @@ public sealed class ReassignmentClient(Cluster cluster)
     }
 
     /// <summary>
+    /// The fewest replicas that a partition of the topic has, without those that a move adds for a while. Those count if the user may not
+    /// list the moves.
+    /// </summary>
+    public async Task<short> ReplicationFactorOfAsync(TopicInfo topic)
+    {
+        var adding = (await ListAsync().IfAllowedAsync() ?? [])
+            .Where(move => move.Partition.Topic == topic.Name)
+            .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
+        return (short)topic.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
+    }
+
+    /// <summary>
     /// Elects the preferred leaders of these partitions, or of all. With <paramref name="isUnclean"/> any replica may lead, and records may
     /// be lost.
     /// </summary>

@@ -79,7 +79,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
 
     private Fault? PlaceOnBrokers(TopicImage topic, int added)
     {
-        var factor = topic.Partitions.Values.First().Replicas.Length;
+        var factor = topic.Partitions.Values.First().ReplicationFactor;
         var placer = new ReplicaPlacer(_view, random);
         if (placer.FaultOf(factor) is { } fault)
             return new Fault(ErrorCode.InvalidReplicationFactor, fault);
@@ -90,7 +90,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     {
         foreach (var assignment in assignments)
         {
-            if (ReplicaAssignment.FaultOf(_image, assignment.BrokerIds, topic.Partitions.Values.First().Replicas.Length) is { } fault)
+            if (ReplicaAssignment.FaultOf(_image, assignment.BrokerIds, topic.Partitions.Values.First().ReplicationFactor) is { } fault)
                 return fault;
         }
 

@@ -36,6 +36,9 @@ public sealed record PartitionImage
     /// <summary>True while a reassignment is in progress (KIP-455).</summary>
     public bool IsMoving => !AddingReplicas.IsEmpty || !RemovingReplicas.IsEmpty;
 
+    /// <summary>The number of replicas; during a reassignment, that of its target.</summary>
+    public int ReplicationFactor => Replicas.Length - RemovingReplicas.Length;
+
     /// <summary>
     /// True after metadata was lost, while nothing says which replicas have all records. The replica with the most complete log then leads.
     /// </summary>

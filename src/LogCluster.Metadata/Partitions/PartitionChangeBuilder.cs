@@ -277,8 +277,9 @@ internal enum Election
 internal readonly record struct CompletedReassignment(List<NodeId> Replicas, List<NodeId> InSync)
 {
     /// <summary>
-    /// Returns the partition's replicas once its reassignment can end. Null when no reassignment is in progress, or while a remaining
-    /// replica is not in sync: the old replicas are needed until then.
+    /// Returns the partition's replicas once its reassignment can end. Null when no reassignment is in progress, or while the old
+    /// replicas are needed. As in Kafka, they are until the new ones are in sync; the ISR is then no smaller than before. A reassignment to
+    /// fewer replicas waits for all that stay.
     /// </summary>
     public static CompletedReassignment? Of(
         IReadOnlyList<NodeId> replicas,
@@ -291,8 +292,7 @@ internal readonly record struct CompletedReassignment(List<NodeId> Replicas, Lis
             return null;
         var staying = replicas.Where(replica => !removing.Contains(replica)).ToList();
         var stayingInSync = inSync.Where(replica => !removing.Contains(replica)).ToList();
-        return staying.Count > 0 && stayingInSync.Count > 0 && staying.TrueForAll(stayingInSync.Contains)
-            ? new CompletedReassignment(staying, stayingInSync)
-            : null;
+        var awaited = adding.Count < removing.Count ? staying : adding;
+        return stayingInSync.Count > 0 && awaited.All(stayingInSync.Contains) ? new CompletedReassignment(staying, stayingInSync) : null;
     }
 }

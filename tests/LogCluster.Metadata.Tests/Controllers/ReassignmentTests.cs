@@ -57,6 +57,49 @@ public sealed class ReassignmentTests
     }
 
     [Fact]
+    public void A_move_ends_although_a_replica_that_stays_is_down()
+    {
+        _fixture.Fence(2);
+        Move(3, 2);
+        Assert.Equal("[3,2,1] +[3] -[1]", Replicas());
+        _fixture.Alter("t", [1, 3]);
+        Assert.Equal("[3,2] +[] -[]", Replicas());
+    }
+
+    [Fact]
+    public void A_move_to_fewer_replicas_waits_for_all_that_stay()
+    {
+        Move(1, 2, 3);
+        _fixture.Alter("t", [1, 2, 3]);
+        _fixture.Fence(2);
+        Move(1, 2);
+        Assert.Equal("[1,2,3] +[] -[3]", Replicas());
+    }
+
+    [Fact]
+    public void A_partition_that_is_added_during_a_move_gets_as_many_replicas_as_its_target()
+    {
+        Move(3, 4);
+        _fixture.Run(
+            _fixture.Controller.CreatePartitions(
+                new()
+                {
+                    Topics =
+                    [
+                        new()
+                        {
+                            Name = "t",
+                            Count = 2,
+                            Assignments = null,
+                        },
+                    ],
+                }
+            )
+        );
+        Assert.Equal(2, _fixture.Partition("t", 1).Replicas.Length);
+    }
+
+    [Fact]
     public void A_second_reassignment_drops_what_the_first_one_added()
     {
         Move(3, 4);

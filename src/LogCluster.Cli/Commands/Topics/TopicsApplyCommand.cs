@@ -66,12 +66,7 @@ internal static class TopicsApplyCommand
     private static async Task<int> CountReplicasAsync(AdminClient admin, WantedTopic topic, TopicInfo found)
     {
         var count = found.Partitions.Min(partition => partition.Replicas.Count);
-        if (topic.Replicas is null || topic.Replicas == count)
-            return count;
-        var adding = (await admin.Reassignments.ListAsync())
-            .Where(move => move.Partition.Topic == topic.Name)
-            .ToDictionary(move => move.Partition.Partition, move => move.Adding.Count);
-        return found.Partitions.Min(partition => partition.Replicas.Count - adding.GetValueOrDefault(partition.Partition));
+        return topic.Replicas is null || topic.Replicas == count ? count : await admin.Reassignments.ReplicationFactorOfAsync(found);
     }
 
     /// <summary>Returns what changed. Throws before any change if the topic cannot become as it is wanted.</summary>
