@@ -54,6 +54,7 @@ public static class EventIds
     public const int SnapshotFailed = 2031;
     public const int MetadataRecordsLost = 2032;
     public const int CopyRestored = 2040;
+    public const int StaysObserver = 2041;
 
     // 3000: storage
     public const int DirectoryFormatted = 3001;

@@ -45,7 +45,8 @@ public static class FindingText
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds
                 ? $"controller {f.Id} last fetched from the leader {Units.Duration(seconds)} ago"
                 : $"controller {f.Id} has not fetched from the leader",
-            Finding.BrokersInService f => $"{f.Count} in service",
+            Finding.BrokersInService f => $"{f.Count} in service"
+                + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",

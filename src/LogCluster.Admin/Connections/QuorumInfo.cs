@@ -6,6 +6,11 @@ namespace LogCluster.Admin.Connections;
 /// <summary>The metadata quorum as its leader describes it.</summary>
 public sealed class QuorumInfo(DescribeQuorumResponse response)
 {
+    /// <summary>
+    /// Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.
+    /// </summary>
+    internal const double ResponseSecondsMax = 1.5;
+
     private const string MetadataTopic = "__cluster_metadata";
 
     public DescribeQuorumResponse.PartitionData Partition { get; } = response.Topics[0].Partitions[0];

@@ -57,7 +57,8 @@ public abstract record Finding
 
     public sealed record ControllerLate(int Id, double? SilenceSeconds) : Finding;
 
-    public sealed record BrokersInService(int Count) : Finding;
+    /// <param name="Former">Nodes that are still registered as brokers, but have no replicas and run only as controllers.</param>
+    public sealed record BrokersInService(int Count, IReadOnlyList<int> Former) : Finding;
 
     public sealed record WrongAddress(WrongAdvertisedAddress Address) : Finding;
 

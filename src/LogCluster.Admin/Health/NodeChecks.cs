@@ -5,11 +5,6 @@ namespace LogCluster.Admin.Health;
 /// <summary>Checks of controllers, brokers and their disks.</summary>
 public static class NodeChecks
 {
-    /// <summary>
-    /// Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.
-    /// </summary>
-    private const double ResponseSecondsMax = 1.5;
-
     /// <summary>After this time the silence is a problem, also on a busy machine.</summary>
     public const double SilenceSecondsMax = 3;
 
@@ -36,7 +31,7 @@ public static class NodeChecks
 
     private static Finding.QuorumLed Describe(QuorumInfo quorum)
     {
-        var late = LaterThan(quorum, ResponseSecondsMax);
+        var late = LaterThan(quorum, QuorumInfo.ResponseSecondsMax);
         var count = quorum.Partition.CurrentVoters.Count;
         return new Finding.QuorumLed(quorum.Partition.LeaderId, quorum.Partition.LeaderEpoch, count, late);
     }
@@ -60,10 +55,10 @@ public static class NodeChecks
         var silent = await cluster.FindSilentAsync();
         if (silent.Count == 0 || !await cluster.HasControllerAsync())
             return new HashSet<int>();
-        await Task.Delay(TimeSpan.FromSeconds(ResponseSecondsMax), cluster.Time);
+        await Task.Delay(TimeSpan.FromSeconds(QuorumInfo.ResponseSecondsMax), cluster.Time);
         var quorum = await cluster.TryDescribeQuorumAsync();
         return cluster.Gaps.RunningElsewhere = silent
-            .Where(id => id != cluster.Gaps.WrongAddress?.Broker && quorum?.SecondsSinceFetch(id) < ResponseSecondsMax)
+            .Where(id => id != cluster.Gaps.WrongAddress?.Broker && quorum?.SecondsSinceFetch(id) < QuorumInfo.ResponseSecondsMax)
             .ToHashSet();
     }
 
@@ -72,17 +67,20 @@ public static class NodeChecks
         var elsewhere = await FindRunningElsewhereAsync(admin.Cluster);
         var brokers = await admin.Nodes.DescribeBrokersAsync();
         var known = brokers.Select(broker => broker.Info.Id.Value).ToHashSet();
-        var missing = (await admin.Cluster.DescribeAsync(null))
+        var withReplicas = (await admin.Cluster.DescribeAsync(null))
             .Topics.Values.SelectMany(topic => topic.Partitions)
             .SelectMany(partition => partition.Replicas)
-            .Where(id => !known.Contains(id))
-            .Distinct()
-            .Order();
+            .ToHashSet();
+        var missing = withReplicas.Except(known).Order();
+        var former = await admin.Nodes.FindFormerBrokersAsync(
+            brokers.Where(broker => !withReplicas.Contains(broker.Info.Id.Value)),
+            TimeSpan.FromSeconds(SilenceSecondsMax)
+        );
         return (
-            new Finding.BrokersInService(brokers.Count),
+            new Finding.BrokersInService(brokers.Count - former.Count, former),
             [
                 .. brokers
-                    .Where(broker => broker.IsFenced || !broker.Responds)
+                    .Where(broker => (broker.IsFenced || !broker.Responds) && !former.Contains(broker.Info.Id.Value))
                     .Select(broker =>
                         admin.Cluster.Gaps.WrongAddress is { } wrong && wrong.Broker == broker.Info.Id.Value
                             ? (Finding)new Finding.WrongAddress(wrong)

@@ -41,10 +41,7 @@ public sealed class NodeClient(Cluster cluster)
     public async Task<bool> ForgetAsync(int node)
     {
         var controller = await cluster.ControllerAsync();
-        using var response = await controller.SendAsync(new UnregisterBrokerRequest { BrokerId = node });
-        var isBroker = response.Body.ErrorCode != ErrorCode.BrokerIdNotRegistered;
-        if (isBroker)
-            response.Body.ErrorCode.ThrowIfError($"Broker {node}", response.Body.ErrorMessage);
+        var isBroker = await UnregisterBrokerAsync(node);
         var voters = (await cluster.DescribeQuorumAsync()).Partition.CurrentVoters.FindAll(voter => voter.ReplicaId == node);
         foreach (var voter in voters)
         {
@@ -61,6 +58,39 @@ public sealed class NodeClient(Cluster cluster)
 
         var wasRegistered = await UnregisterControllerAsync(controller, node);
         return isBroker || voters.Count > 0 || wasRegistered;
+    }
+
+    /// <summary>Removes a node from the brokers alone. False if it is not registered as one.</summary>
+    public async Task<bool> UnregisterBrokerAsync(int node)
+    {
+        using var response = await (await cluster.ControllerAsync()).SendAsync(new UnregisterBrokerRequest { BrokerId = node });
+        if (response.Body.ErrorCode != ErrorCode.BrokerIdNotRegistered)
+            response.Body.ErrorCode.ThrowIfError($"Broker {node}", response.Body.ErrorMessage);
+        return response.Body.ErrorCode == ErrorCode.None;
+    }
+
+    /// <summary>
+    /// Finds the nodes that have given up their role as a broker: the broker is fenced and silent, but the node goes on as a voter. A node
+    /// that starts or stops looks the same for a moment, so this takes <paramref name="observation"/> if there is any such node.
+    /// </summary>
+    public async Task<List<int>> FindFormerBrokersAsync(IEnumerable<BrokerState> brokers, TimeSpan observation)
+    {
+        var suspects = await SelectAsync(brokers);
+        if (suspects.Count == 0)
+            return suspects;
+        await Task.Delay(observation, cluster.Time);
+        return [.. suspects.Intersect(await SelectAsync(await DescribeBrokersAsync()))];
+
+        async Task<List<int>> SelectAsync(IEnumerable<BrokerState> states)
+        {
+            var gone = states
+                .Where(broker => broker is { IsFenced: true, Responds: false })
+                .Select(broker => broker.Info.Id.Value)
+                .ToList();
+            return gone.Count > 0 && await cluster.TryDescribeQuorumAsync()!.IfAllowedAsync<QuorumInfo>() is { } quorum
+                ? gone.FindAll(id => quorum.IsVoter(id) && quorum.SecondsSinceFetch(id) < QuorumInfo.ResponseSecondsMax)
+                : [];
+        }
     }
 
     /// <summary>Removes the registration of a controller. Before Kafka 4.4 that is impossible.</summary>

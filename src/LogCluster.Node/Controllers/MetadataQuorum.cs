@@ -289,7 +289,8 @@ public sealed partial class MetadataQuorum : IDisposable
             _clusterId,
             _settings,
             guard,
-            _runtime.Time
+            _runtime.Time,
+            _runtime.Logging.Of(LogArea.Controller)
         );
         _ = _runtime.Loops.RunAsync("voter membership", membership.RunAsync);
     }

@@ -6,6 +6,7 @@ using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
 using LogCluster.Replication.Voters;
 using LogCluster.StateMachines;
+using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Controllers;
 
@@ -14,15 +15,20 @@ namespace LogCluster.Node.Controllers;
 /// <c>controller.quorum.auto.join.enable</c> an observer asks to become a voter, and first removes a voter with its id and another
 /// directory. Under kraft.version 0 a voter reports to each new leader once, which needs that for an upgrade. Like Kafka it checks after
 /// every fetch timeout, but more often until its first join. One loop, from start to stop.
+/// <para>
+/// Unlike Kafka, it stays an observer until its next start in two cases: when the voter with its id runs on another machine, and when an
+/// operator has removed it. It asks the leader about both, because its own log may be far behind.
+/// </para>
 /// </summary>
-internal sealed class VoterMembership(
+internal sealed partial class VoterMembership(
     RaftDriver raft,
     ControllerClient client,
     Voter self,
     string clusterId,
     NodeSettings settings,
     FeatureGuard features,
-    TimeProvider time
+    TimeProvider time,
+    ILogger logger
 )
 {
     /// <summary>The checks of a new controller come this often: until it votes, the cluster depends on fewer nodes than it seems.</summary>
@@ -34,16 +40,27 @@ internal sealed class VoterMembership(
     /// <summary>The last leader epoch in which this voter reported under kraft.version 0.</summary>
     private LeaderEpoch _updatedEpoch = LeaderEpoch.None;
 
+    /// <summary>The end of the log when this controller found itself among the voters; null while it is not.</summary>
+    private long? _voterSinceOffset;
+
+    /// <summary>The leader has confirmed, since this start, that the controller is in a committed set of voters.</summary>
+    private bool _hasJoined;
+
+    private bool _staysObserver;
+
+    /// <summary>The last leader epoch in which it asked about the voter with its id, and since when, on the monotonic clock.</summary>
+    private (int Epoch, long SinceMs) _watch = (-1, 0);
+
     private RaftOptions Timers => settings.Quorum.Timers;
 
     private bool IsVoter => raft.Voters.Find(self.Key.Id)?.Key == self.Key;
 
     /// <summary>A voter that stops at once for a feature level would cost the quorum a vote.</summary>
-    private bool Joins => settings.Quorum.JoinsByItself && features.IsSatisfied;
+    private bool Joins => settings.Quorum.JoinsByItself && features.IsSatisfied && !_staysObserver;
 
     public async Task RunAsync()
     {
-        for (var i = 0; i < EagerPeriodsMax && settings.Quorum.JoinsByItself && !IsVoter && !raft.IsStopped; i++)
+        for (var i = 0; i < EagerPeriodsMax && settings.Quorum.JoinsByItself && !_hasJoined && !_staysObserver && !raft.IsStopped; i++)
             await CheckAfterAsync(EagerPeriod);
         while (!raft.IsStopped)
             await CheckAfterAsync(TimeSpan.FromMilliseconds(Timers.FetchTimeoutMs));
@@ -79,14 +96,19 @@ internal sealed class VoterMembership(
         var known = voters.Find(self.Key.Id);
         try
         {
+            _voterSinceOffset = IsVoter ? _voterSinceOffset ?? raft.LogEndOffset : null;
             if (voters.KRaftVersion == 0)
                 await UpdateOnceAsync(isVoter: known is not null);
+            else if (_hasJoined && known?.Key != self.Key)
+                StayObserver("it was removed from the voters");
             else if (known is null)
                 await JoinAsync();
             else if (known.Key != self.Key)
-                await LeaveAsync(known.Key);
+                await ReplaceIfGoneAsync(known.Key);
             else if ((settings.NamesControllerHosts || !settings.Quorum.IsAlone) && !known.Equals(self))
                 await UpdateAsync();
+            else if (Joins && !_hasJoined)
+                _hasJoined = await IsCommittedVoterAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
         {
@@ -110,17 +132,59 @@ internal sealed class VoterMembership(
                 }
             );
 
-    private Task LeaveAsync(ReplicaKey former) =>
-        !Joins
-            ? Task.CompletedTask
-            : client.LeaveVotersAsync(
-                new RemoveRaftVoterRequest
+    private async Task<bool> IsCommittedVoterAsync()
+    {
+        var quorum = await client.DescribeQuorumAsync();
+        return FindVoter(quorum, self.Key) is not null && quorum.HighWatermark >= _voterSinceOffset;
+    }
+
+    /// <summary>
+    /// Removes the voter that has this node's id and another directory, once it has been silent for a fetch timeout: it was this node,
+    /// before its disk was replaced. If it goes on fetching instead, it is another machine.
+    /// </summary>
+    private async Task ReplaceIfGoneAsync(ReplicaKey other)
+    {
+        if (!Joins)
+            return;
+        var askedAtMs = time.MonotonicMs();
+        var quorum = await client.DescribeQuorumAsync();
+        if (FindVoter(quorum, other) is not { } voter)
+            return;
+        if (_watch.Epoch != quorum.LeaderEpoch)
+            _watch = (quorum.LeaderEpoch, time.MonotonicMs());
+        var watchedMs = askedAtMs - _watch.SinceMs;
+        // The leader counts as having fetched just now. A new leader knows no fetch of the others yet, which proves nothing.
+        var silentMs =
+            voter.LastFetchTimestamp < 0 ? watchedMs : quorum.CurrentVoters.Max(one => one.LastFetchTimestamp) - voter.LastFetchTimestamp;
+        if (watchedMs - silentMs > Timers.FetchTimeoutMs)
+            StayObserver($"another machine runs as a voter with node.id={other.Id} and the directory {other.DirectoryId}");
+        else if (silentMs > Timers.FetchTimeoutMs)
+            await client.LeaveVotersAsync(
+                new()
                 {
                     ClusterId = clusterId,
-                    VoterId = former.Id.Value,
-                    VoterDirectoryId = former.DirectoryId,
+                    VoterId = other.Id.Value,
+                    VoterDirectoryId = other.DirectoryId,
                 }
             );
+    }
+
+    private static DescribeQuorumResponse.ReplicaState? FindVoter(DescribeQuorumResponse.PartitionData quorum, ReplicaKey key) =>
+        quorum.CurrentVoters.Find(voter => voter.ReplicaId == key.Id.Value && voter.ReplicaDirectoryId == key.DirectoryId);
+
+    private void StayObserver(string reason)
+    {
+        if (!_staysObserver)
+            LogStaysObserver(logger, reason);
+        _staysObserver = true;
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.StaysObserver,
+        Level = LogLevel.Warning,
+        Message = "This controller does not ask to become a voter until its next start, because {Reason}"
+    )]
+    private static partial void LogStaysObserver(ILogger logger, string reason);
 
     /// <summary>Does nothing on the leader, nor before this node's log names the voters.</summary>
     private async Task UpdateOnceAsync(bool isVoter)

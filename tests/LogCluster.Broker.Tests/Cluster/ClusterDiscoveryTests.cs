@@ -59,6 +59,49 @@ public sealed class ClusterDiscoveryTests
     }
 
     [Fact]
+    public void A_second_machine_with_the_id_of_a_live_voter_replaces_nobody()
+    {
+        using var cluster = BlankNodes.Create(4, ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093"));
+        cluster.StartAll();
+        cluster.WaitForVoters(1, 2, 3);
+        var before = cluster.DescribeVoters();
+        cluster.Overrides = id => id == 4 ? [("node.id", "3")] : [];
+        _ = cluster.Begin(4);
+        for (var i = 0; i < 100; i++)
+        {
+            cluster.Run(() => cluster.Delay(TimeSpan.FromMilliseconds(200)));
+            Assert.Equal(before, cluster.DescribeVoters());
+        }
+
+        Assert.Equal(4, Assert.Single(cluster.Log, entry => entry.EventId == EventIds.StaysObserver).Node);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_removed_voter_joins_again_only_at_its_next_start(bool isRunning)
+    {
+        using var cluster = BlankNodes.Create(3);
+        cluster.StartAll();
+        cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(5)));
+        var remove = new RemoveRaftVoterRequest
+        {
+            ClusterId = null,
+            VoterId = 3,
+            VoterDirectoryId = cluster.DescribeVoters()[3],
+        };
+        if (!isRunning)
+            cluster.Kill(3);
+        cluster.Run(1, async connection => Assert.Equal(ErrorCode.None, (await connection.CallAsync(remove, 0)).ErrorCode));
+        cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(30)));
+        Assert.Equal([1, 2], cluster.DescribeVoters().Keys);
+
+        cluster.Kill(3);
+        cluster.Start(3);
+        cluster.WaitForVoters(1, 2, 3);
+    }
+
+    [Fact]
     public void The_controller_with_the_lowest_id_creates_the_cluster()
     {
         ControllerResponse[] blank = [New(2), New(1), New(3)];

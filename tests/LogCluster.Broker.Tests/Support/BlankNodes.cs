@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Support;
@@ -24,18 +25,25 @@ internal static class BlankNodes
 
     public static void WaitForVoters(this TestCluster cluster, params int[] expected) => cluster.Run(expected[0], async connection =>
         {
-            var request = new DescribeQuorumRequest
-            {
-                Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }],
-            };
-            while (
-                !(await connection.CallAsync(request, 2))
-                    .Topics.Single()
-                    .Partitions.Single()
-                    .CurrentVoters.Select(voter => voter.ReplicaId)
-                    .Order()
-                    .SequenceEqual(expected)
-            )
+            while (!(await DescribeVotersAsync(connection)).Keys.SequenceEqual(expected))
                 await cluster.Delay(TimeSpan.FromMilliseconds(100));
         });
+
+    /// <summary>The directory of each voter, by its id.</summary>
+    public static SortedDictionary<int, Uuid> DescribeVoters(this TestCluster cluster)
+    {
+        SortedDictionary<int, Uuid> voters = [];
+        cluster.Run(1, async connection => voters = await DescribeVotersAsync(connection));
+        return voters;
+    }
+
+    private static async Task<SortedDictionary<int, Uuid>> DescribeVotersAsync(TestConnection connection)
+    {
+        var request = new DescribeQuorumRequest
+        {
+            Topics = [new() { TopicName = "__cluster_metadata", Partitions = [new() { PartitionIndex = 0 }] }],
+        };
+        var quorum = (await connection.CallAsync(request, 2)).Topics.Single().Partitions.Single();
+        return new(quorum.CurrentVoters.ToDictionary(voter => voter.ReplicaId, voter => voter.ReplicaDirectoryId));
+    }
 }

@@ -82,6 +82,20 @@ public sealed class BrokerCluster : IBrokers
         await Nodes[id - 1].StartAgainAsync();
     }
 
+    /// <summary>Restarts a stopped node without its role as a broker.</summary>
+    public Task StartAsControllerAsync(int id)
+    {
+        _nodes[id - 1] = _nodes[id - 1]
+            .With(
+                $"node.id={id}",
+                "process.roles=controller",
+                $"listeners=CONTROLLER://{ControllerOf(id)}",
+                "controller.listener.names=CONTROLLER",
+                $"controller.quorum.bootstrap.servers={Controllers}"
+            );
+        return _nodes[id - 1].Launch();
+    }
+
     public async Task RestartAsync(bool killed)
     {
         foreach (var node in Nodes)

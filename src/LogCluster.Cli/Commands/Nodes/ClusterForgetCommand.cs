@@ -7,12 +7,16 @@ namespace LogCluster.Cli.Commands.Nodes;
 
 /// <summary>
 /// <c>logctl cluster forget</c>: removes stopped nodes from the brokers and from the voters. A running controller would register and join
-/// again, so the command waits until the node has stopped. A node that comes back later joins as a new one.
+/// again, so the command waits until the node has stopped. A node that comes back later joins as a new one. A voter that has given up
+/// its role as a broker may run on; it is removed from the brokers alone.
 /// </summary>
 internal static class ClusterForgetCommand
 {
     /// <summary>After this silence a node counts as stopped: a running one fetches the metadata log twice a second.</summary>
     private const long SilenceMsMin = 3_000;
+
+    /// <summary>A controller that outlives its broker for this long is not just stopping.</summary>
+    private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(8);
 
     public static LogctlCommand Create(CommonOptions common)
     {
@@ -31,11 +35,19 @@ internal static class ClusterForgetCommand
                 return;
             // Without one, nothing says which nodes have stopped.
             await context.Cluster.ControllerAsync();
-            foreach (var node in stopped)
+            var named = (await context.Admin.Nodes.DescribeBrokersAsync()).Where(broker => stopped.Contains(broker.Info.Id.Value));
+            var formerBrokers = await context.Admin.Nodes.FindFormerBrokersAsync(named, StopTimeMax);
+            foreach (var node in stopped.Except(formerBrokers))
                 await UntilStoppedAsync(context.Admin, node);
             await CheckReplicasAsync(context.Admin, stopped);
             using var rows = context.Rows("node", "action");
-            foreach (var node in stopped)
+            foreach (var node in formerBrokers)
+            {
+                await context.Admin.Nodes.UnregisterBrokerAsync(node);
+                rows.Write(node, "forgotten as a broker; stays a controller");
+            }
+
+            foreach (var node in stopped.Except(formerBrokers))
             {
                 var wasKnown = await context.Admin.Nodes.ForgetAsync(node);
                 rows.Write(node, wasKnown ? "forgotten" : "was not in the cluster");

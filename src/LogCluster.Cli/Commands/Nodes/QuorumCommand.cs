@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -202,6 +203,11 @@ internal static class QuorumRemoveCommand
 
             using (var rows = context.Rows("node", "directory", "action"))
                 rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
+            if (quorum.SecondsSinceFetch(request.VoterId) < NodeChecks.SilenceSecondsMax)
+                CommandContext.Errors.WriteLine(
+                    $"Warning: controller {request.VoterId} still runs. With controller.quorum.auto.join.enable=true it becomes a voter again "
+                        + "at its next start, and on Apache Kafka at once. Stop it, or turn that setting off."
+                );
             ExecuteOption.Remind(context, execute);
         });
     }
