@@ -7,12 +7,14 @@ namespace LogCluster.Core;
 public static class Clocks
 {
     /// <summary>
-    /// The time of day, in milliseconds since 1970, for what is stored or shown. An operator or NTP may step it by hours in either direction.
+    /// The time of day, in milliseconds since 1970, for what is stored or shown. An operator or NTP may step it by hours in either
+    /// direction.
     /// </summary>
     public static long WallClockMs(this TimeProvider time) => time.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>
-    /// Milliseconds since some moment in the past, for whatever schedules or times out. It never steps, and means nothing to another process.
+    /// Milliseconds since some moment in the past, for whatever schedules or times out. It never steps, and means nothing to another
+    /// process.
     /// </summary>
     public static long MonotonicMs(this TimeProvider time) => (long)time.GetElapsedTime(0).TotalMilliseconds;
 }

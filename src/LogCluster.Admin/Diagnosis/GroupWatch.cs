@@ -19,7 +19,9 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
 
     private readonly SortedDictionary<string, Watched> _groups = new(StringComparer.Ordinal);
 
-    /// <summary>Samples have the time of day as it ran on from the start of the watch, so that a step does not count as a standstill.</summary>
+    /// <summary>
+    /// Samples have the time of day as it ran on from the start of the watch, so that a step does not count as a standstill.
+    /// </summary>
     private readonly long _wallClockAtZeroMs = admin.Cluster.Time.WallClockMs() - admin.Cluster.Time.MonotonicMs();
 
     /// <inheritdoc cref="GroupDiagnosis.RunAsync"/>

@@ -251,6 +251,8 @@ public sealed class KeyEffectTests
         var effect = Find(key, value);
         using var steady = new Trial(effect.Replicas, [.. effect.Others, (key, value)]);
         using var stepping = new Trial(effect.Replicas, [.. effect.Others, (key, value)]);
+        // The machine boots with its clock ahead, so that the records of the probes never come from the future.
+        stepping.Skip(hours: 30);
         foreach (var hours in (int[])[-30, 60])
         {
             var seen = stepping.Observe(trial =>

@@ -114,6 +114,8 @@ internal static class LogEffects
 
     private static async Task<object> UnlinksAsync(Trial trial)
     {
+        // The files of an earlier probe may have the default delay.
+        await trial.WaitAsync(60);
         Assert.Equal(true, await ExpiresAsync(trial));
         return !trial.Machine.Disk.ListFiles(Trial.LogPath).Any(name => name.EndsWith(".deleted", StringComparison.Ordinal));
     }

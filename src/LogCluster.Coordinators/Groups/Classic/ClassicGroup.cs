@@ -62,7 +62,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>When the group entered its state; null if the record has an old version.</summary>
     public long? StateTimestampMs { get; private set; }
 
-    /// <summary>When the members got their assignments, on the monotonic clock of the host; 0 if that was under an earlier coordinator.</summary>
+    /// <summary>
+    /// When the members got their assignments, on the monotonic clock of the host; 0 if that was under an earlier coordinator.
+    /// </summary>
     public long SyncedAtMs { get; set; }
 
     /// <summary>The topics that the members of a consumer group subscribe to; null when they are unknown.</summary>
