@@ -21,7 +21,7 @@ public sealed class GapTests
     {
         AppendSegments(ownSegments);
         _test.Log.Close();
-        _test.Disk.ReplaceFile(SegmentAt(10), TestBatch.Of(value: WholeSegment, baseOffset: 10));
+        _test.Disk.ReplaceFile(SegmentAt(10), TestBatch.Of(value: WholeSegment, baseOffset: 10, leaderEpoch: 0));
 
         var log = _test.Open(isClean, recoveryPoint: isClean ? 11 : 10);
         Assert.Equal((ErrorCode.None, 11), Read(log, ownSegments));

@@ -173,7 +173,7 @@ public sealed class RollAndRetentionTests
         Assert.Equal((60, 60, 1), (test.Log.LogStartOffset, test.Log.LogEndOffset, test.Log.SegmentCount));
         Assert.Equal(0, test.Log.Retention.DeleteOldSegments(60, test.NowMs + 100_000));
         Assert.Equal(60, test.Append().BaseOffset);
-        test.Log.Retention.PurgeDeleted(test.NowMs + 100_000);
+        test.Log.Retention.PurgeDeleted(long.MaxValue);
         Assert.DoesNotContain(test.Files, name => name.EndsWith(".deleted", StringComparison.Ordinal));
         test.Reopen();
         Assert.Equal((60, 61), (test.Log.LogStartOffset, test.Log.LogEndOffset));

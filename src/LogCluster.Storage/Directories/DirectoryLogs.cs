@@ -87,7 +87,7 @@ internal sealed class DirectoryLogs
         Checkpoints.RemoveFormer(partition);
         var name = PartitionDirectoryName.Make(partition, kind, _random);
         if (Disk.DirectoryExists(PathOf(name)))
-            SetUnknownAside(PathOf(name), partition, nowMs);
+            SetUnknownAside(PathOf(name), partition);
         Disk.CreateDirectory(PathOf(name));
         try
         {
@@ -115,11 +115,7 @@ internal sealed class DirectoryLogs
         _observer?.OnUnknownSetAside(directory);
     }
 
-    public bool Remove(
-        SortedDictionary<TopicPartition, PartitionLog> logs,
-        TopicPartition partition,
-        PartitionDirectoryKind kind
-    )
+    public bool Remove(SortedDictionary<TopicPartition, PartitionLog> logs, TopicPartition partition, PartitionDirectoryKind kind)
     {
         lock (Sync)
         {

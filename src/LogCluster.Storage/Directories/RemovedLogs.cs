@@ -21,7 +21,7 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
         lock (_sync)
         {
             if (kind == PartitionDirectoryKind.Deleting)
-                _deleting.Add((name, dueMs));
+                _deleting.Add((name, new(delayMs)));
             else
                 _latestStrays[partition] = name;
         }
@@ -40,12 +40,12 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
             _latestStrays.Remove(partition);
     }
 
-    public void DeleteLatestStray(TopicPartition partition, long dueMs)
+    public void DeleteLatestStray(TopicPartition partition)
     {
         lock (_sync)
         {
             if (_latestStrays.Remove(partition, out var name))
-                _deleting.Add((name, dueMs));
+                _deleting.Add((name, new(delayMs: 0)));
         }
     }
 

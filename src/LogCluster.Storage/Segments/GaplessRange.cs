@@ -1,4 +1,3 @@
-using System.Text;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 
@@ -50,9 +49,7 @@ public sealed class GaplessRange
             return null;
         try
         {
-            // The text has a fixed length within one sector, so a crash leaves the old range or the new one.
-            using var file = _disk.Open(_path, DiskOpen.OpenOrCreate);
-            file.Write(0, Encoding.ASCII.GetBytes($"{_bounds.From:D20} {_bounds.To:D20}\n"));
+            _disk.ReplaceText(_path, $"{_bounds.From} {_bounds.To}\n", durable: false);
             _stored = _bounds;
             return _path;
         }

@@ -201,6 +201,7 @@ public sealed class KeyEffectTests
 
     [Theory]
     [MemberData(nameof(BrokerKeys))]
+    [Trait("Category", "Slow")]
     public void A_value_of_the_start_has_its_effect_also_after_a_restart(string key, string value)
     {
         var effect = Find(key, value);

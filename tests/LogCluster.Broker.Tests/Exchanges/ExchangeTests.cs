@@ -246,6 +246,7 @@ public sealed class ExchangeTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void A_backlog_larger_than_every_buffer_survives_restarts()
     {
         Create(("exchange.deduplication.window.ms", "3600000"));

@@ -12,6 +12,7 @@ public sealed class FileFaultTests
     private static readonly Lazy<FaultyCluster> OfThree = new(() => new FaultyCluster(3));
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Every_file_fault_costs_what_is_expected_and_no_more()
     {
         var table = new FaultTable();

@@ -25,6 +25,7 @@ public sealed class LongLifeTests
     private static readonly TimeSpan Work = TimeSpan.FromSeconds(20);
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void After_a_month_no_collection_is_larger_than_after_a_day()
     {
         using var meters = new NodeMeters();

@@ -19,6 +19,7 @@ public sealed class CrashingClusterTests
 
     [Theory]
     [MemberData(nameof(Seeds))]
+    [Trait("Category", "Slow")]
     public void Acknowledged_records_keep_their_offsets(int seed)
     {
         using var cluster = TestCluster.Seeded(

@@ -5,6 +5,7 @@ namespace LogCluster.Server.Tests.Authentication;
 public sealed class SecuredClusterTests
 {
     [Fact]
+    [Trait("Category", "Slow")]
     public async Task Three_blank_nodes_form_a_cluster_over_SASL_SSL_renew_their_logins_and_restart()
     {
         using var ca = new TestAuthority();

@@ -13,6 +13,7 @@ public sealed class OtlpTests
     [Theory]
     [InlineData("", "/v1/metrics")]
     [InlineData("grpc", "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export")]
+    [Trait("Category", "Slow")]
     public async Task A_late_receiver_gets_all_metrics_as_the_standard_variables_say(string protocol, string path)
     {
         await using var broker = BrokerProcess.CreateThrough(

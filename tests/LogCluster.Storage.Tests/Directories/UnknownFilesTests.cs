@@ -95,7 +95,7 @@ public sealed class UnknownFilesTests
         life.Restart(isClean, () => MoveAndLink(life.SegmentAt(0), life.Beside("far"), "../../far"));
         Assert.Equal(0, life.Log.RecoveryReport.BytesTruncated);
         Assert.Equal(4, TestLog.ReadAll(life.Log, 0).Count);
-        life.Directory.Delete(DirectoryLife.Partition, 0);
+        life.Directory.Delete(DirectoryLife.Partition);
         life.Directory.PurgeDeleted(long.MaxValue);
         Assert.Equal(bytes, File.ReadAllBytes(life.Beside("far")));
     }
@@ -127,11 +127,11 @@ public sealed class UnknownFilesTests
     {
         using var life = new DirectoryLife();
         life.Create();
-        life.Directory.MarkStray(DirectoryLife.Partition, 0);
+        life.Directory.MarkStray(DirectoryLife.Partition);
         var older = Assert.Single(Directory.GetDirectories(life.Root));
         life.Create();
-        life.Directory.MarkStray(DirectoryLife.Partition, 0);
-        life.Directory.DeleteLatestStray(DirectoryLife.Partition, 0);
+        life.Directory.MarkStray(DirectoryLife.Partition);
+        life.Directory.DeleteLatestStray(DirectoryLife.Partition);
         life.Directory.PurgeDeleted(0);
         Assert.Equal([older], Directory.GetDirectories(life.Root));
     }

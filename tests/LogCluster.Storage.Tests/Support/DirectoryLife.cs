@@ -42,10 +42,10 @@ internal sealed class DirectoryLife : IDisposable
         life => life.Restart(isClean: true),
         life => life.Crash(damagedSegment: 6),
         life => life.Log.TruncateFullyAndStartAt(100, NowMs),
-        life => life.Directory.MarkStray(Partition, NowMs),
+        life => life.Directory.MarkStray(Partition),
         life => life.Directory.Futures.GetOrCreate(Partition, new Uuid(7), Config, NowMs),
         life => life.Directory.Futures.Promote(Partition, NowMs),
-        life => life.Directory.Delete(Partition, NowMs),
+        life => life.Directory.Delete(Partition),
         life => life.Directory.PurgeDeleted(long.MaxValue),
     ];
 
@@ -67,7 +67,7 @@ internal sealed class DirectoryLife : IDisposable
     public void Create()
     {
         Directory.GetOrCreate(Partition, new Uuid(7), Config, NowMs);
-        Directory.MaintainJournal(NowMs);
+        Directory.MaintainJournal();
     }
 
     /// <summary>Each segment has two batches of one record.</summary>
@@ -84,7 +84,7 @@ internal sealed class DirectoryLife : IDisposable
     public void Restart(bool isClean, Action? meanwhile = null)
     {
         if (isClean)
-            Directory.Close(brokerEpoch: 1, NowMs);
+            Directory.Close(brokerEpoch: 1);
         Directory.Dispose();
         meanwhile?.Invoke();
         Directory = Open();
@@ -122,7 +122,7 @@ internal sealed class DirectoryLife : IDisposable
 
     private void Compact()
     {
-        Log.Flush(NowMs);
+        Log.Flush();
         var range = Assert.NotNull(CompactionRange.Find(Log, Log.LogEndOffset, NowMs));
         Assert.NotEmpty(new LogCompaction(Log, range, (1, 2), 1 << 20, NowMs).Run().ToList());
     }

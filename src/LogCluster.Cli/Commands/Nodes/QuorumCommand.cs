@@ -205,8 +205,8 @@ internal static class QuorumRemoveCommand
                 rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
             if (quorum.SecondsSinceFetch(request.VoterId) < NodeChecks.SilenceSecondsMax)
                 CommandContext.Errors.WriteLine(
-                    $"Warning: controller {request.VoterId} still runs. With controller.quorum.auto.join.enable=true it becomes a voter again "
-                        + "at its next start, and on Apache Kafka at once. Stop it, or turn that setting off."
+                    $"Warning: controller {request.VoterId} still runs. With controller.quorum.auto.join.enable=true it becomes "
+                        + "a voter again at its next start, and on Apache Kafka at once. Stop it, or turn that setting off."
                 );
             ExecuteOption.Remind(context, execute);
         });
