@@ -3,7 +3,6 @@ using LogCluster.Cli.Tests.Support;
 namespace LogCluster.Cli.Tests.Documents;
 
 /// <summary>Generates the reference of logctl from the help of each command.</summary>
-[Trait("Category", "Smoke")]
 public sealed class ReferencePageTests
 {
     [Fact]
