@@ -8,6 +8,7 @@ internal sealed class PartitionFiles
 {
     private static readonly string[] NamesWithoutOffset =
     [
+        GaplessRange.FileName,
         LeaderEpochCheckpoint.FileName,
         PartitionMetadata.FileName,
         TransactionIndexChecksums.FileName,
