@@ -6,6 +6,8 @@ namespace LogCluster.Replication.Quorum;
 /// <summary>Replication by Fetch, as leader and as follower, and the high watermark (KIP-595, KIP-630).</summary>
 internal sealed class FetchProtocol(QuorumState state)
 {
+    private int? _lastChoice;
+
     public void OnFetchRequest(RaftFetchRequest request, long nowMs)
     {
         state.Learn(request.Epoch, NodeId.None, nowMs);
@@ -111,11 +113,15 @@ internal sealed class FetchProtocol(QuorumState state)
         state.Send(new RaftFetchRequest(state.Self, to, id, state.Epoch, state.Log.End, state.HighWatermark));
     }
 
-    /// <summary>A random other voter, or now and then any node that the driver knows.</summary>
+    /// <summary>
+    /// The other voters in turn from a random one, and once in a round any node that the driver knows. A silent voter costs a request
+    /// timeout each time, so pure chance could use up a broker's session.
+    /// </summary>
     private ReplicaKey AnyVoter()
     {
         List<ReplicaKey> others = [.. state.Voters.Keys.Where(voter => voter.Id != state.Self.Id)];
-        var choice = state.NextRandom(others.Count + 1);
+        var choice = _lastChoice is { } last ? (last + 1) % (others.Count + 1) : state.NextRandom(others.Count + 1);
+        _lastChoice = choice;
         return choice < others.Count ? others[choice] : ReplicaKey.None;
     }
 

@@ -47,6 +47,8 @@ public sealed class GracefulStopTests
             using var connection = await cluster.ConnectAsync(leader);
             cluster.Kill((leader % 3) + 1);
             var produced = connection.ProduceAsync(Topic, Batches.Of("a"));
+            // The batch has to arrive before the leadership moves.
+            await cluster.Delay(TimeSpan.FromMilliseconds(60));
             var stop = cluster.End(leader);
             Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, (await produced).ErrorCode);
             await stop;
