@@ -61,6 +61,9 @@ internal static class PartitionChecks
         if (waiting.Count == 0)
             return [];
         var absent = waiting.SelectMany(partition => partition.Replicas).Except(present).Order().ToList();
+        // A broker that the cluster still lists may be silent only from here, and an unclean election would lose its records.
+        if (absent.Exists(silent.Contains))
+            return [new Finding.InDoubt(waiting.Count, absent)];
         return [new Finding.InDoubt(waiting.Count, absent), new Finding.UncleanElectionPossible(absent)];
     }
 
