@@ -1,5 +1,6 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
@@ -32,6 +33,7 @@ internal sealed class BrokerService : IDisposable
     private readonly LeaderRouter _lagRouter;
     private readonly GroupSampler _sampler;
     private readonly BrokerMetrics? _metrics;
+    private readonly AsyncLock _limitsTurn = new();
 
     public BrokerService(
         NodeRuntime runtime,
@@ -105,8 +107,8 @@ internal sealed class BrokerService : IDisposable
             ReservedMax = limits.ConnectionsShare,
             NodesListener = settings.Listeners.Count > 1 ? settings.InterBrokerListener : null,
         };
-        _replicas.Live.Changed += current => SetConnectionsMax(current, limits);
-        SetConnectionsMax(_replicas.Live.Current, limits);
+        _replicas.Live.Changed += current => _ = SetConnectionsMaxAsync(current, limits);
+        await SetConnectionsMaxAsync(_replicas.Live.Current, limits).WaitAsync(stop);
         // A heartbeat says which log directories are cordoned.
         _replicas.Live.Changed += _ => _lifecycle.SendSoon();
         _metrics?.ObserveThrottling(
@@ -182,12 +184,14 @@ internal sealed class BrokerService : IDisposable
         _lagRouter.Dispose();
     }
 
-    private void SetConnectionsMax(NodeConfig current, ProcessLimits limits)
+    /// <summary>The overrides may have names, and the metadata loader must not wait for a name server.</summary>
+    private async Task SetConnectionsMaxAsync(NodeConfig current, ProcessLimits limits)
     {
+        using var turn = await _limitsTurn.AcquireAsync();
         var byAddress = new Dictionary<string, int>(StringComparer.Ordinal);
         foreach (var (host, count) in ConnectionOverrides.TryParse(current.MaxConnectionsPerIpOverrides ?? "") ?? [])
         {
-            foreach (var address in _runtime.Network.AddressesOf(host))
+            foreach (var address in await _runtime.Network.AddressesOfAsync(host, CancellationToken.None))
                 byAddress[address] = count;
         }
 

@@ -10,22 +10,28 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 
 namespace LogCluster.Http;
 
 /// <summary>Serves HTTP on one address. Its owner maps routes on <see cref="App"/>, and then starts it. Disposing stops it.</summary>
 public sealed class HttpServer : IAsyncDisposable
 {
+    /// <summary>Kestrel's default.</summary>
+    private const int Backlog = 512;
+
     private readonly HttpEndpoint _endpoint;
+    private readonly HttpConnections _connections;
+
+    /// <summary>Kestrel takes them over when it starts.</summary>
+    private IReadOnlyList<Socket> _sockets = [];
 
     /// <param name="json">The shapes that the routes read and write.</param>
     /// <param name="logging">Gets Kestrel's reports, such as the exception of a route; null drops them.</param>
-    /// <exception cref="IOException">The host of the address is unknown.</exception>
     public HttpServer(HttpEndpoint endpoint, HttpLimits limits, JsonSerializerContext json, ILoggerFactory? logging = null)
     {
         _endpoint = endpoint;
-        var address = SocketNetwork.Resolve(endpoint.Address);
-        var connections = new HttpConnections(limits.ConnectionsMax);
+        _connections = new HttpConnections(limits.ConnectionsMax);
         var builder = CreateBuilder(json);
         if (logging is not null)
             builder.Services.AddSingleton<ILoggerFactory>(new KestrelLoggers(logging));
@@ -34,28 +40,24 @@ public sealed class HttpServer : IAsyncDisposable
             kestrel.AddServerHeader = false;
             kestrel.Limits.MaxRequestHeadersTotalSize = limits.HeaderBytesMax;
             kestrel.Limits.MaxRequestBodySize = limits.BodyBytesMax;
-            kestrel.Listen(address, listener =>
-            {
-                listener.Protocols = HttpProtocols.Http1;
-                listener.Use(next => connection => connections.ServeAsync(connection, next));
-                if (endpoint.Tls is { } tls)
-                    listener.Use(next => connection => tls.ServeAsync(connection, next));
-            });
         });
+        builder.WebHost.UseSockets(transport =>
+            transport.CreateBoundListenSocket = address => _sockets.First(socket => address.Equals(socket.LocalEndPoint))
+        );
         App = builder.Build();
         App.Use(
             async (context, next) =>
             {
                 context.Request.IsHttps = endpoint.Tls is not null;
                 context.Features.Set(endpoint.Login);
-                connections.OnRequest(context.Connection.Id, isRunning: true);
+                _connections.OnRequest(context.Connection.Id, isRunning: true);
                 try
                 {
                     await next(context);
                 }
                 finally
                 {
-                    connections.OnRequest(context.Connection.Id, isRunning: false);
+                    _connections.OnRequest(context.Connection.Id, isRunning: false);
                 }
             }
         );
@@ -91,13 +93,24 @@ public sealed class HttpServer : IAsyncDisposable
     {
         try
         {
+            _sockets = ListeningSockets.Open(_endpoint.Address, Backlog);
+            foreach (var socket in _sockets)
+                App.Services.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Listen(socket.LocalEndPoint!, Configure);
             await App.StartAsync();
-            return new Uri(App.Urls.First()).Port;
+            return SocketNetwork.AddressOf(_sockets[0].LocalEndPoint).Port;
         }
         catch (Exception fault) when (fault is IOException or SocketException)
         {
             throw new IOException($"Cannot listen for HTTP on {_endpoint.Address}: {(fault.InnerException ?? fault).Message}", fault);
         }
+    }
+
+    private void Configure(ListenOptions listener)
+    {
+        listener.Protocols = HttpProtocols.Http1;
+        listener.Use(next => connection => _connections.ServeAsync(connection, next));
+        if (_endpoint.Tls is { } tls)
+            listener.Use(next => connection => tls.ServeAsync(connection, next));
     }
 
     /// <summary>Aborts the connections, and waits for no request.</summary>

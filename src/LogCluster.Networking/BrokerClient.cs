@@ -30,6 +30,7 @@ public sealed class BrokerClient : IDisposable
     private readonly OffsetMonitor _received;
     private readonly Task _receiving;
     private long _sent;
+    private long _heardAt;
     private IOException? _broken;
 
     /// <summary>The login that has to be repeated, and when. Null while no login is due at any time. Belongs to the turn to send.</summary>
@@ -41,6 +42,7 @@ public sealed class BrokerClient : IDisposable
         _channel = channel;
         _clientId = clientId;
         _time = time;
+        _heardAt = time.GetTimestamp();
         _received = new OffsetMonitor(time);
         _receiving = ReceiveAsync();
     }
@@ -55,6 +57,19 @@ public sealed class BrokerClient : IDisposable
 
     /// <summary>True as soon as requests fail, which is a moment before <see cref="Closed"/> completes.</summary>
     public bool IsBroken => Volatile.Read(ref _broken) is not null;
+
+    /// <summary>After <see cref="Closed"/>: true if the other side ended the connection, and not a timeout or the owner.</summary>
+    public bool WasClosedByPeer { get; private set; }
+
+    /// <summary>The time since the last response; zero while a request is pending.</summary>
+    public TimeSpan IdleTime
+    {
+        get
+        {
+            lock (_lock)
+                return _pending.Count > 0 ? TimeSpan.Zero : _time.GetElapsedTime(_heardAt);
+        }
+    }
 
     /// <summary>
     /// Connects to a broker, and logs in. Throws <see cref="IOException"/> when the broker cannot be reached within
@@ -165,7 +180,7 @@ public sealed class BrokerClient : IDisposable
         }
         catch (IOException e)
         {
-            Break(e);
+            Break(e, isByPeer: true);
             throw;
         }
     }
@@ -193,11 +208,11 @@ public sealed class BrokerClient : IDisposable
         {
             while (await _channel.ReceiveAsync() is { } frame)
                 OnResponse(frame);
-            Break(new IOException($"{Remote} closed the connection."));
+            Break(new IOException($"{Remote} closed the connection."), isByPeer: true);
         }
         catch (IOException e)
         {
-            Break(e);
+            Break(e, isByPeer: e is not InvalidFrameException);
         }
     }
 
@@ -206,7 +221,11 @@ public sealed class BrokerClient : IDisposable
     {
         PendingRequest? pending;
         lock (_lock)
+        {
+            _heardAt = _time.GetTimestamp();
             _pending.TryDequeue(out pending);
+        }
+
         if (pending is null)
         {
             frame.Dispose();
@@ -218,12 +237,13 @@ public sealed class BrokerClient : IDisposable
             throw fault;
     }
 
-    private void Break(IOException reason)
+    private void Break(IOException reason, bool isByPeer = false)
     {
         List<PendingRequest> failed;
         lock (_lock)
         {
-            _broken ??= reason;
+            if (_broken is null)
+                (_broken, WasClosedByPeer) = (reason, isByPeer);
             failed = [.. _pending];
             _pending.Clear();
         }

@@ -12,7 +12,7 @@ public interface IDialer
     /// <summary><see cref="BrokerClient"/> runs this login before its first request; null for a listener without SASL.</summary>
     ILogin? Login => null;
 
-    /// <summary>Opens an outgoing connection; throws <see cref="IOException"/> when the peer does not respond.</summary>
+    /// <summary>Opens a connection. Throws <see cref="IOException"/>, also when cancelled: see <see cref="ConnectFailures"/>.</summary>
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
 
     /// <summary>

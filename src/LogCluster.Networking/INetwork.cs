@@ -20,8 +20,12 @@ public interface INetwork : IDialer
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 
-    /// <summary>The addresses of a host, spelled as in <see cref="IFrameChannel.Remote"/>; none if it is unknown. May block.</summary>
-    IReadOnlyList<string> AddressesOf(string host) => [host];
+    /// <summary>
+    /// The addresses of a host, spelled as in <see cref="IFrameChannel.Remote"/>; none if it is unknown, or the caller stops waiting. Once
+    /// a host has addresses, connections to it no longer wait for a slow name server.
+    /// </summary>
+    Task<IReadOnlyList<string>> AddressesOfAsync(string host, CancellationToken cancellation) =>
+        Task.FromResult<IReadOnlyList<string>>([host]);
 }
 
 /// <summary>Accepts connections until disposed.</summary>

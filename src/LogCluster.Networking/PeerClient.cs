@@ -9,8 +9,13 @@ namespace LogCluster.Networking;
 /// </summary>
 public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider time) : IDisposable
 {
+    private const long Never = long.MinValue;
+
     /// <summary>A node that is alive accepts a connection within milliseconds.</summary>
     private static readonly TimeSpan ConnectTimeoutMax = TimeSpan.FromSeconds(3);
+
+    /// <summary>A connection that was idle for this long has to respond within the same time, before a patient request uses it.</summary>
+    private static readonly TimeSpan CheckTime = TimeSpan.FromSeconds(1);
 
     private readonly AsyncLock _connecting = new();
     private volatile BrokerClient? _client;
@@ -19,9 +24,14 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     private CancellationTokenSource _attempt = new();
     private PeerAddress _address;
     private volatile bool _isDisposed;
+    private long _closedByPeerAt = Never;
 
     /// <summary>Called when the connection broke, from any thread. The next request opens another.</summary>
     public Action? Broken { get; set; }
+
+    /// <summary>True if the peer has closed the connection within this time, and has accepted no other since.</summary>
+    public bool HasPeerClosedWithin(TimeSpan period) =>
+        Volatile.Read(ref _closedByPeerAt) is not Never and var closedAt && time.GetElapsedTime(closedAt) < period;
 
     /// <summary>
     /// Sends a request, and connects first if necessary. Throws <see cref="IOException"/> if no response comes within
@@ -46,7 +56,9 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         using var turn = await _connecting.AcquireAsync();
         if (_client is { } open)
         {
-            if (_address == address && !open.Closed.IsCompleted)
+            if (_address == address && timeout > ConnectTimeoutMax && open.IdleTime >= CheckTime)
+                await CloseIfSilentAsync(open);
+            if (_address == address && !open.IsBroken)
                 return open;
             open.Dispose();
             _client = null;
@@ -65,6 +77,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
             abandoned
         );
         _client = client;
+        Volatile.Write(ref _closedByPeerAt, Never);
         if (!_isDisposed)
         {
             ReportWhenBroken(client);
@@ -75,9 +88,27 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         throw new IOException($"The connection to {address} was closed here.");
     }
 
+    /// <summary>
+    /// A load balancer may have dropped an idle connection without a word, or the peer may have moved. The request itself would notice that
+    /// only at its timeout, and could not be repeated safely.
+    /// </summary>
+    private static async Task CloseIfSilentAsync(BrokerClient idle)
+    {
+        try
+        {
+            (await idle.SendAsync(new ApiVersionsRequest(), version: 0, CheckTime)).Dispose();
+        }
+        catch (IOException)
+        {
+            idle.Dispose();
+        }
+    }
+
     private async void ReportWhenBroken(BrokerClient client)
     {
         await client.Closed;
+        if (client.WasClosedByPeer)
+            Volatile.Write(ref _closedByPeerAt, time.GetTimestamp());
         if (!_isDisposed && _client == client)
             Broken?.Invoke();
     }
@@ -87,7 +118,14 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     /// </summary>
     public void Disconnect(PeerAddress address)
     {
-        if (_address != address)
+        if (_address == address)
+            Disconnect();
+    }
+
+    /// <summary>The same for any address.</summary>
+    public void Disconnect()
+    {
+        if (_isDisposed)
             return;
         Interlocked.Exchange(ref _attempt, new CancellationTokenSource()).Cancel();
         _client?.Dispose();

@@ -40,6 +40,8 @@ public static class FindingText
             Finding.ControllerSilent f => $"controller {f.Controller} does not respond",
             Finding.MajorityLost =>
                 "start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum",
+            Finding.MajorityUnreachable =>
+                "the controllers may be down, or only out of reach: check on their machines that they run, then names and firewalls",
             Finding.QuorumLed f => $"{f.Voters - f.Late.Count} of {f.Voters} respond, controller {f.Leader} leads in epoch {f.Epoch}"
                 + string.Concat(f.Late.Select(late => $"; {Of(late)}")),
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds

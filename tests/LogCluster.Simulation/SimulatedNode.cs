@@ -17,13 +17,16 @@ public sealed class SimulatedNode
     internal SimulatedNode(SimulatedWorld world, string name, Random random)
     {
         _world = world;
-        Name = name;
+        Name = Address = name;
         Random = random;
         Begin();
         Disk = new SimulatedDisk(random.Next(), Time) { WentDown = StopAtOnce };
     }
 
     public string Name { get; }
+
+    /// <summary>Where the machine is in the network. It equals the name until the machine moves.</summary>
+    public string Address { get; private set; }
 
     public Random Random { get; }
 
@@ -78,6 +81,16 @@ public sealed class SimulatedNode
         SimulatedNetwork.BreakAll();
         Disk.Crash(powerLoss ? SimulatedDiskCrash.PowerLoss : SimulatedDiskCrash.ProcessKill);
         Begin();
+    }
+
+    /// <summary>
+    /// Gives the machine's name a new address, as a pod gets one. The old address stays silent, and closes no connection. Crash it next.
+    /// </summary>
+    public void Move()
+    {
+        _world.Links.Unplug(Address);
+        Address += "'";
+        _world.Names.Set(Name, Address);
     }
 
     /// <summary>Pauses the program, like SIGSTOP or a long garbage collection.</summary>

@@ -54,6 +54,9 @@ public sealed class SimulatedWorld
     /// <summary>The links between the nodes.</summary>
     public SimulatedLinks Links { get; }
 
+    /// <summary>The name server of all nodes.</summary>
+    public SimulatedNames Names { get; } = new();
+
     /// <summary>Virtual time since <see cref="Epoch"/>.</summary>
     public TimeSpan Now { get; private set; }
 

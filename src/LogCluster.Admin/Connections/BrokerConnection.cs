@@ -44,6 +44,8 @@ public sealed class BrokerConnection : IDisposable
     /// </summary>
     public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout)
     {
+        if (timeout < access.Timeout)
+            await access.ResolveAsync(address);
         var client = await BrokerClient.ConnectAsync(access.Dialer, address, access.ClientId, access.Time, timeout);
         try
         {

@@ -287,7 +287,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     private async Task NoteWrongAddressAsync(IReadOnlyList<BrokerInfo> silent)
     {
         foreach (var broker in Gaps.WrongAddress is null && _any is { IsBroken: false } ? silent : [])
-            Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access.Network, _any!, broker);
+            Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access, _any!, broker);
     }
 
     /// <summary>Finds the unfenced brokers that do not respond, and notes them as a gap.</summary>
@@ -303,6 +303,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     {
         try
         {
+            await access.ResolveAsync(address);
             await ConnectAsync(address).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
             return true;
         }

@@ -19,4 +19,14 @@ public sealed record ClusterAccess(
 
     /// <summary>Limits how fast the client reads records; null for no limit.</summary>
     public ReadThrottle? Throttle { get; init; }
+
+    /// <summary>
+    /// Looks a host up within <see cref="Timeout"/>; false if it has no address. A short timeout for a node must begin after this, or a
+    /// slow name server would make the node look dead.
+    /// </summary>
+    internal async Task<bool> ResolveAsync(PeerAddress address)
+    {
+        using var deadline = new CancellationTokenSource(Timeout, Time);
+        return (await Network.AddressesOfAsync(address.Host, deadline.Token)).Count > 0;
+    }
 }

@@ -15,11 +15,11 @@ public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, 
         + "(in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
 
     /// <summary>Checks whether a silent broker is the very one behind <paramref name="connection"/>; null if it is another.</summary>
-    public static async Task<WrongAdvertisedAddress?> FindAsync(INetwork network, BrokerConnection connection, BrokerInfo broker)
+    public static async Task<WrongAdvertisedAddress?> FindAsync(ClusterAccess access, BrokerConnection connection, BrokerInfo broker)
     {
         if (connection.Address == broker.Address || !await IsAsync(connection, broker))
             return null;
-        return new(broker.Id.Value, connection.Address, broker.Address, network.AddressesOf(broker.Address.Host).Count > 0);
+        return new(broker.Id.Value, connection.Address, broker.Address, await access.ResolveAsync(broker.Address));
     }
 
     /// <summary>A broker describes only its own configuration.</summary>

@@ -53,6 +53,8 @@ public abstract record Finding
 
     public sealed record MajorityLost : Finding;
 
+    public sealed record MajorityUnreachable : Finding;
+
     public sealed record QuorumLed(int Leader, int Epoch, int Voters, IReadOnlyList<Finding> Late) : Finding;
 
     public sealed record ControllerLate(int Id, double? SilenceSeconds) : Finding;

@@ -24,8 +24,11 @@ public static class NodeChecks
             new Finding.NoActiveController(controllers.Count - missing.Count, controllers.Count),
             .. missing.Select(controller => new Finding.ControllerSilent(controller)),
         ];
-        if (missing.Count * 2 >= controllers.Count)
+        // A recovery can destroy data, so silence is not enough. One controller must respond, or a firewall may refuse for all of them.
+        if (missing.Count < controllers.Count && missing.Count(controller => controller.Refuses) * 2 >= controllers.Count)
             problems.Add(new Finding.MajorityLost());
+        else if (missing.Count * 2 >= controllers.Count)
+            problems.Add(new Finding.MajorityUnreachable());
         return (null, problems);
     }
 

@@ -104,7 +104,7 @@ public sealed class ControllerProbe(Cluster cluster)
         }
         catch (Exception e) when (e is IOException or AdminException)
         {
-            return new ControllerStatus(0, address, false);
+            return new ControllerStatus(0, address, false) { Refuses = ConnectFailures.IsRefusal(e) };
         }
     }
 }
@@ -112,6 +112,9 @@ public sealed class ControllerProbe(Cluster cluster)
 /// <summary>A controller, and whether it responds. The id is 0 if no controller knows it.</summary>
 public sealed record ControllerStatus(int Id, PeerAddress Address, bool Responds)
 {
+    /// <summary>True if its machine says that nothing listens there. After any other failure the controller may well run.</summary>
+    public bool Refuses { get; init; }
+
     /// <summary>The controllers that this one knows.</summary>
     public IReadOnlyList<(int Id, PeerAddress Address)> Controllers { get; init; } = [];
 

@@ -102,6 +102,10 @@ public sealed class ClusterController : IStateMachine
     /// </summary>
     public Decision<ErrorCode> BrokerDisconnected(NodeId broker, long brokerEpoch) => _brokers.OnDisconnected(broker, brokerEpoch);
 
+    /// <summary>Like <see cref="BrokerDisconnected"/>, for a broker that a probe found gone. A heartbeat outranks the probe.</summary>
+    public Decision<ErrorCode> BrokerProbeFailed(NodeId broker, long brokerEpoch) =>
+        _state.Sessions.Find(broker) is { IsHeard: true } ? ErrorCode.None : _brokers.OnDisconnected(broker, brokerEpoch);
+
     /// <summary>Removes a stopped broker; see <see cref="BrokerRemoval"/>.</summary>
     public Decision<UnregisterBrokerResponse> UnregisterBroker(UnregisterBrokerRequest request) =>
         new BrokerRemoval(_state).Decide(request);

@@ -11,21 +11,8 @@ public sealed class PortableNetwork(TcpNetworkOptions options) : SocketNetwork(o
 
     private protected override ISocketTransport TransportOf(Socket connected) => new PortableSocket(connected);
 
-    private protected override async Task<IFrameChannel> ConnectAsync(IPEndPoint endPoint, CancellationToken cancellation)
-    {
-        var socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-        try
-        {
-            await socket.ConnectAsync(endPoint, cancellation);
-        }
-        catch
-        {
-            socket.Dispose();
-            throw;
-        }
-
-        return Adopt(socket);
-    }
+    private protected override async Task<IFrameChannel> ConnectAsync(IPEndPoint endPoint, CancellationToken cancellation) =>
+        Adopt(await OutgoingSockets.ConnectAsync(endPoint, cancellation));
 }
 
 /// <summary>Waits with a read of no bytes, and then reads without blocking. So an idle connection holds no buffer.</summary>

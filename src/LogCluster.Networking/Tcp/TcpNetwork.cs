@@ -28,7 +28,8 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
     private protected override async Task<IFrameChannel> ConnectAsync(IPEndPoint endPoint, CancellationToken cancellation)
     {
         cancellation.ThrowIfCancellationRequested();
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { Blocking = false };
+        var socket = OutgoingSockets.Create(endPoint);
+        socket.Blocking = false;
         PolledSocket? polled = null;
         try
         {

@@ -333,12 +333,14 @@ public sealed class ControllerClient(
         channel?.Dispose();
     }
 
-    /// <summary>Ends a request when another controller leads than the one that it was sent to.</summary>
+    /// <summary>Ends a request with the epoch that it was sent in. The same controller may lead again from another machine.</summary>
     private sealed class Abandonment(RaftDriver raft, NodeId leader, ControllerChannel channel) : IOffsetWaiter
     {
+        private readonly LeaderEpoch _epoch = raft.LeaderEpoch;
+
         public void Signal(WaitOutcome outcome)
         {
-            if (raft.Leader != leader)
+            if (raft.Leader != leader || raft.LeaderEpoch != _epoch)
                 channel.Abandon(leader);
         }
     }

@@ -1,9 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
-using LogCluster.Networking;
 using LogCluster.Node.Runtime;
-using LogCluster.Node.Settings;
 using LogCluster.Replication.Quorum;
 using LogCluster.StateMachines;
 
@@ -11,8 +9,7 @@ namespace LogCluster.Node.Controllers;
 
 /// <summary>
 /// What a controller does when it becomes the active one. It wakes its state machine, and probes all brokers: one may have died with the
-/// former controller, and only that one had its connection. A refused connection means that the broker is gone, which saves the wait for
-/// its session timeout. A broker that is only slow still accepts.
+/// former controller, and only that one had its connection. That saves the wait for its session timeout.
 /// </summary>
 internal sealed class ControllerTakeover(
     StateMachineHost<ClusterController> host,
@@ -20,11 +17,9 @@ internal sealed class ControllerTakeover(
     MetadataCache metadata,
     ClusterEvents events,
     NodeRuntime runtime,
-    NodeSettings settings
+    BrokerProbe probe
 )
 {
-    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
-
     public async Task RunAsync()
     {
         var led = LeaderEpoch.None;
@@ -51,7 +46,7 @@ internal sealed class ControllerTakeover(
             await Task.WhenAll(
                 metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync)
             );
-            await new LogEndSurvey(host, raft, runtime, AddressOf).RunAsync();
+            await new LogEndSurvey(host, raft, runtime, probe.AddressOf).RunAsync();
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException)
         {
@@ -59,30 +54,9 @@ internal sealed class ControllerTakeover(
         }
     }
 
-    private PeerAddress? AddressOf(BrokerImage broker)
-    {
-        var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == settings.InterBrokerListener)
-            ?? broker.Endpoints.FirstOrDefault();
-        return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
-    }
-
     private async Task ProbeAsync(BrokerImage broker)
     {
-        if (AddressOf(broker) is not { } address)
-            return;
-        using var deadline = new CancellationTokenSource(ProbeTimeout, runtime.Time);
-        try
-        {
-            // No handshake and no login: the probe sends nothing, and a refused login must not fence a broker that runs.
-            (await runtime.Network.ForControllers().ConnectAsync(address, deadline.Token)).Dispose();
-        }
-        catch (OperationCanceledException)
-        {
-            // It may be slow or gone: its session timeout decides.
-        }
-        catch (IOException)
-        {
-            await host.ExecuteAsync((controller, _) => controller.BrokerDisconnected(broker.Id, broker.Epoch));
-        }
+        if (await probe.IsGoneAsync(broker))
+            await host.ExecuteAsync((controller, _) => controller.BrokerProbeFailed(broker.Id, broker.Epoch));
     }
 }

@@ -30,6 +30,8 @@ public sealed partial class MetadataQuorum : IDisposable
 {
     private const string LoaderName = "metadata loader";
 
+    private static readonly TimeSpan LookUpInterval = TimeSpan.FromSeconds(30);
+
     private readonly NodeRuntime _runtime;
     private readonly NodeSettings _settings;
     private readonly ILogger _logger;
@@ -238,6 +240,8 @@ public sealed partial class MetadataQuorum : IDisposable
         _runtime.Failures.Expect(FailureDomain.BackgroundLoop, LoaderName);
         _metadataLoader.Start().OnFailure(fail);
         _ = _runtime.Loops.RunAsync("quorum events", _events.RunAsync);
+        if (!_settings.Quorum.IsAlone)
+            _ = _runtime.Loops.RunAsync("names of controllers", LookUpVotersAsync);
         var timeout = TimeSpan.FromMilliseconds(_settings.Quorum.Timers.RequestTimeoutMs);
         var guard = new FeatureGuard(_cache, Applied, OpenClient("features", timeout, timeout, waitsUntilApplied: false));
         _ = _runtime.Loops.RunAsync("feature levels", () => guard.RunAsync(fail));
@@ -246,12 +250,26 @@ public sealed partial class MetadataQuorum : IDisposable
         _controllerHost.Start().OnFailure(fail);
         var events = _clusterEvents = new ClusterEvents(_controllerHost, Raft, _metadataLoader.Applied, _runtime.Time, _logger);
         _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
+        var probe = new BrokerProbe(_peers, _transport, _runtime, _settings);
+        _ = _runtime.Loops.RunAsync("broker probe", () => probe.RunAsync(_cache, Applied));
         _ = _runtime.Loops.RunAsync(
             "controller takeover",
-            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, _settings).RunAsync
+            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, probe).RunAsync
         );
         if (_settings.ControllerListeners.Count > 0)
             StartAmongOthers(guard);
+    }
+
+    /// <summary>Keeps the addresses of all voters at hand. A fail-over has no time for a slow name server.</summary>
+    private async Task LookUpVotersAsync()
+    {
+        long changes;
+        do
+        {
+            changes = Raft.LeadershipChanges.Current;
+            foreach (var address in _peers.OtherControllers())
+                _ = _runtime.Network.AddressesOfAsync(address.Host, CancellationToken.None);
+        } while (await Raft.LeadershipChanges.WaitForAsync(changes + 1, LookUpInterval) != WaitOutcome.Closed);
     }
 
     /// <summary>

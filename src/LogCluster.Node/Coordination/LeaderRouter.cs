@@ -16,7 +16,7 @@ namespace LogCluster.Node.Coordination;
 public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, NodeReplication replication, NodeRuntime runtime)
     : IDisposable
 {
-    private readonly PeerClients<NodeId> _clients = new(runtime.ToBrokers, $"{purpose}-{self}", runtime.Time);
+    private readonly PeerClients<NodeId> _clients = OpenClients($"{purpose}-{self}", replication, runtime);
     private readonly CancellationTokenSource _stop = new();
 
     public bool IsStopped => _stop.IsCancellationRequested;
@@ -119,6 +119,13 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         {
             // The node is stopping.
         }
+    }
+
+    private static PeerClients<NodeId> OpenClients(string clientId, NodeReplication replication, NodeRuntime runtime)
+    {
+        var clients = new PeerClients<NodeId>(runtime.ToBrokers, clientId, runtime.Time);
+        replication.BrokerRestarted += broker => clients.For(broker).Disconnect();
+        return clients;
     }
 
     /// <summary>Ends all retries, and fails the requests that are under way.</summary>

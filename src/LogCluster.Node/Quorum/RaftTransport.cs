@@ -16,6 +16,9 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     : IRaftTransport,
         IDisposable
 {
+    /// <summary>Enough for an election with a split vote, and for a probe after it.</summary>
+    private static readonly TimeSpan RecentTime = TimeSpan.FromSeconds(5);
+
     private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(dialer, "raft-client-" + wire.Self.Id, time);
     private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
     private readonly ConcurrentDictionary<NodeId, bool> _silent = new();
@@ -25,6 +28,9 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
 
     /// <summary>True if the last request to this node got no response.</summary>
     public bool IsSilent(NodeId node) => _silent.ContainsKey(node);
+
+    /// <summary>True if this node's fetches went to that one, until it closed the connection a moment ago.</summary>
+    public bool HasJustClosed(NodeId node) => _clients.For((node, IsFetch: true)).HasPeerClosedWithin(RecentTime);
 
     public async Task<RaftResponse> SendAsync(RaftRequest request)
     {
@@ -159,14 +165,17 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
             _learned[node] = new PeerAddress(host, port);
     }
 
-    /// <summary>A random controller that may know the leader; null if there is none.</summary>
-    public PeerAddress? AnyController()
-    {
-        List<PeerAddress> known =
+    /// <summary>The bootstrap servers and the other voters.</summary>
+    public IReadOnlyList<PeerAddress> OtherControllers() =>
         [
             .. settings.BootstrapServers,
             .. Voters().Voters.Where(voter => voter.Key.Id != self).Select(voter => AddressOf(voter.Key.Id)).OfType<PeerAddress>(),
         ];
+
+    /// <summary>A random controller that may know the leader; null if there is none.</summary>
+    public PeerAddress? AnyController()
+    {
+        var known = OtherControllers();
         lock (_lock)
             return known.Count == 0 ? null : known[random.Next(known.Count)];
     }

@@ -72,6 +72,7 @@ public sealed class NodeReplication : IDisposable
             _logger,
             _loops
         );
+        BrokerRestarted += _fetchers.Disconnect;
     }
 
     /// <summary>What all partitions of the node share. <paramref name="changed"/> is called for each partition whose log changed.</summary>
@@ -107,7 +108,24 @@ public sealed class NodeReplication : IDisposable
     /// <summary>
     /// Takes the brokers from a new image. Must be called before the partitions apply the image: they ask which brokers may join the ISR.
     /// </summary>
-    public void Apply(MetadataImage image) => _brokers.Image = image;
+    public void Apply(MetadataImage image)
+    {
+        var before = _brokers.Image.Brokers;
+        _brokers.Image = image;
+        if (ReferenceEquals(before, image.Brokers))
+            return;
+        foreach (var broker in image.Brokers.Values)
+        {
+            if (before.TryGetValue(broker.Id, out var former) && former.Epoch != broker.Epoch)
+                BrokerRestarted?.Invoke(broker.Id);
+        }
+    }
+
+    /// <summary>
+    /// Called by the metadata loader when a broker has registered again. It may have another machine under the same name, so requests to
+    /// the old one would wait for their timeout.
+    /// </summary>
+    public Action<NodeId>? BrokerRestarted { get; set; }
 
     /// <summary>Reports the replica's directory to the controller.</summary>
     public void OnMisplaced(Partition partition, Uuid directory) =>

@@ -66,6 +66,8 @@ internal sealed partial class ReplicaFetcher(
             await _loop;
     }
 
+    public void Disconnect() => source.Disconnect();
+
     public void Dispose() => source.Dispose();
 
     /// <summary>Follows the partition under this leader epoch from the next fetch on.</summary>

@@ -97,6 +97,15 @@ internal sealed class ReplicaFetchers(
         }
     }
 
+    /// <summary>Ends the fetches from a broker. The next ones open new connections.</summary>
+    public void Disconnect(NodeId source)
+    {
+        List<ReplicaFetcher> fetchers;
+        lock (_lock)
+            fetchers = [.. _fetchers.Where(fetcher => fetcher.Key.Source == source).Select(fetcher => fetcher.Value)];
+        fetchers.ForEach(fetcher => fetcher.Disconnect());
+    }
+
     private ReplicaFetcher FetcherOf(NodeId source, int index)
     {
         if (_fetchers.TryGetValue((source, index), out var known))

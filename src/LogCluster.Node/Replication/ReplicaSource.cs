@@ -119,6 +119,8 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
     private PeerAddress Address =>
         brokers.AddressOf(source, settings.Listener) ?? throw new IOException($"Broker {source} has no listener {settings.Listener}.");
 
+    public void Disconnect() => client.Disconnect();
+
     public void Dispose() => client.Dispose();
 }
 

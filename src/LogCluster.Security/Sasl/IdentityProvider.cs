@@ -1,4 +1,5 @@
 using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
 using LogCluster.Security.Settings;
 
 namespace LogCluster.Security.Sasl;
@@ -8,7 +9,8 @@ internal sealed class IdentityProvider(SecuritySettings settings, string key)
 {
     private const int ResponseBytesMax = 1 << 20;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    /// <summary>While the first name server is down, the first look-up alone takes five seconds.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     private readonly Uri _address =
         Uri.TryCreate(WithAuthority(settings.Required(key)), UriKind.Absolute, out var address)
@@ -25,7 +27,8 @@ internal sealed class IdentityProvider(SecuritySettings settings, string key)
         {
             if (IsFile)
                 return await File.ReadAllTextAsync(_address.LocalPath);
-            using var http = new HttpClient { Timeout = Patience, MaxResponseContentBufferSize = ResponseBytesMax };
+            using var handler = new SocketsHttpHandler { ConnectCallback = OutgoingSockets.ConnectHttpAsync };
+            using var http = new HttpClient(handler) { Timeout = Patience, MaxResponseContentBufferSize = ResponseBytesMax };
             using var request = new HttpRequestMessage(HttpMethod.Get, _address);
             prepare?.Invoke(request);
             using var response = await http.SendAsync(request);

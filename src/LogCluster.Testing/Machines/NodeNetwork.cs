@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
@@ -40,7 +41,8 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
     private bool IsCutOffFrom(Machine other) => other != Self && (Self.IsCutOff || other.IsCutOff);
 
-    private static IOException Unreachable(PeerAddress peer) => new($"Cannot connect to {peer}: the node is down or cut off.");
+    private static IOException Unreachable(PeerAddress peer) =>
+        ConnectFailures.Of(peer, new SocketException((int)SocketError.ConnectionRefused, "the node is down or cut off"));
 
     private OwnedChannel Own(IFrameChannel channel, params OwnedHandles[] owners)
     {

@@ -62,7 +62,12 @@ public sealed class LostMajorityTests
         await last.RunOfflineAsync("recover-quorum", "--execute");
         await last.StartAgainAsync();
         logctl = new Logctl(last.Bootstrap);
-        var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
+        // The advice comes when their sessions have expired.
+        var advised = await Wait.ForAsync(
+            () => logctl.RunAsync("health --disk-full 100 -o jsonl"),
+            result => result.Lines.Any(line => line.Contains("--unclean", StringComparison.Ordinal))
+        );
+        var health = advised
             .EndedWith(1)
             .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         const string GoOn = "partitions elect-leader --all --unclean --execute";
@@ -75,6 +80,23 @@ public sealed class LostMajorityTests
         var election = await Wait.ForAsync(() => logctl.RunAsync($"{GoOn} -o jsonl"), result => !AsksToTryAgain(result));
         var elected = election.Succeeded().Objects;
         Assert.Equal(["elected", "elected", "elected"], elected.Select(row => row.GetProperty("result").GetString()));
+    }
+
+    [Fact]
+    public async Task Health_advises_no_unclean_election_while_the_silent_brokers_have_a_session()
+    {
+        await using var cluster = await BrokerCluster.StartAsync("broker.session.timeout.ms=600000");
+        var logctl = new Logctl(cluster.Nodes[0].Bootstrap);
+        (await logctl.RunAsync("topics create orders --partitions 1")).Succeeded();
+        await Wait.ForAsync(() => logctl.LinesAsync("topics list -o jsonl"), lines => lines.Length > 0);
+        await Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync()));
+        var last = cluster.Nodes[0];
+        await last.RunOfflineAsync("recover-quorum", "--execute");
+        await last.RunOfflineAsync("recover-quorum", "--execute");
+        await last.StartAgainAsync();
+        var health = string.Join('\n', (await logctl.RunAsync("health -o jsonl")).EndedWith(1).Lines);
+        Assert.Contains("waits for brokers 2, 3", health, StringComparison.Ordinal);
+        Assert.DoesNotContain("--unclean", health, StringComparison.Ordinal);
     }
 
     private static bool AsksToTryAgain(CommandResult result) =>

@@ -1,5 +1,8 @@
 using System.Diagnostics;
 using System.Text.Json;
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Health;
 using LogCluster.Cli.Tests.Support;
 
 namespace LogCluster.Cli.Tests.Live;
@@ -35,6 +38,21 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         Assert.Equal(
             ["1 no leader", "2 does not respond", "3 does not respond"],
             controllers.Select(controller => $"{controller.GetProperty("node")} {controller.GetProperty("role")}")
+        );
+    }
+
+    /// <summary>The bootstrap address has a name of its own, so the node's advertised one needs another slow look-up.</summary>
+    [Fact]
+    public async Task A_slow_name_server_hides_no_controller_and_silence_brings_no_advice_to_recover()
+    {
+        var network = new AwkwardNetwork(lookUpTime: TimeSpan.FromSeconds(3.5));
+        using var admin = new AdminClient(
+            new ClusterAccess(network, TimeProvider.System, "test", [new("entry", survivor.Port)], Wait.Patience)
+        );
+        var (_, problems) = await NodeChecks.ControllersAsync(admin);
+        Assert.Equal(
+            [new Finding.NoActiveController(Responding: 1, Total: 3), new Finding.MajorityUnreachable()],
+            problems.Where(problem => problem is not Finding.ControllerSilent)
         );
     }
 
@@ -193,6 +211,8 @@ public sealed class SurvivingNode : IAsyncLifetime
     private BrokerCluster? _cluster;
 
     internal Logctl Logctl { get; private set; } = new();
+
+    internal int Port => _cluster!.Nodes[0].Port;
 
     /// <summary>A group that one of the dead nodes coordinated, with a committed offset of 2.</summary>
     internal string LostGroup { get; private set; } = "";

@@ -174,6 +174,21 @@ public sealed class BrokerSupervisorTests
     }
 
     [Fact]
+    public void A_heartbeat_outranks_a_failed_probe_whichever_comes_first()
+    {
+        int[] ids = [1, 2, 3];
+        foreach (var id in ids)
+            _fixture.Start(id);
+        _fixture.Lead();
+        _fixture.Heartbeat(1);
+        foreach (var id in ids)
+            _fixture.Run(_fixture.Controller.BrokerProbeFailed(new NodeId(id), Broker(id).Epoch));
+        _fixture.Heartbeat(2);
+        _fixture.Pass(600);
+        Assert.Equal([3], ids.Where(id => Broker(id).IsFenced));
+    }
+
+    [Fact]
     public void A_new_leader_gives_every_broker_a_full_session()
     {
         _fixture.Start(1);

@@ -13,6 +13,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     private Framing _framing = Framing.Kafka;
     private SimulatedChannel? _peer;
     private TimeSpan _lastArrival;
+    private bool _isDropped;
 
     public PeerAddress Local { get; } = local;
 
@@ -64,7 +65,8 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
                 throw new IOException("The connection broke.");
             _framing.Complete(frame);
             var bytes = Bytes(frame);
-            world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(bytes));
+            if (!_isDropped)
+                world.Links.Pass(Local.Host, Remote.Host, () => _peer!.ArriveLater(bytes));
         }
 
         return default;
@@ -96,6 +98,13 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         world.Schedule(_lastArrival - world.Now, Context, () => _arrived.TryPost(bytes));
     }
 
+    /// <summary>If no frame has passed for this long, none passes any more. Neither end learns of it.</summary>
+    public void DropIfIdle(TimeSpan idleTime)
+    {
+        if (world.Now - _lastArrival >= idleTime && world.Now - _peer!._lastArrival >= idleTime)
+            _isDropped = _peer._isDropped = true;
+    }
+
     /// <summary>Breaks the connection, for this end at once and for the peer after a delay.</summary>
     public void Break()
     {
@@ -103,7 +112,7 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
             return;
         IsBroken = true;
         _arrived.Close();
-        if (_peer is { IsBroken: false } peer)
+        if (!_isDropped && _peer is { IsBroken: false } peer)
             world.Links.Pass(Local.Host, Remote.Host, () => world.Schedule(world.Links.NextDelay(), peer.Context, peer.Break));
     }
 

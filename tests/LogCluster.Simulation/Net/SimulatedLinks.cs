@@ -1,3 +1,5 @@
+using LogCluster.Networking;
+
 namespace LogCluster.Simulation.Net;
 
 /// <summary>
@@ -12,6 +14,13 @@ public sealed class SimulatedLinks(SimulatedWorld world)
     private const int SlowDelayMicrosecondsMax = 50_000;
 
     private readonly SortedDictionary<string, List<Action>> _held = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _unplugged = new(StringComparer.Ordinal);
+
+    /// <summary>
+    /// What happens to a new connection, by the name of the machine that opens it and by its target. Responses always pass, so a link may
+    /// work in one direction only.
+    /// </summary>
+    public Func<string, PeerAddress, FirewallAction> Firewall { get; set; } = (_, _) => FirewallAction.Accept;
 
     /// <summary>Null for a healthy network.</summary>
     public LinkQuality? Quality { get; set; }
@@ -34,11 +43,18 @@ public sealed class SimulatedLinks(SimulatedWorld world)
             pass();
     }
 
-    public bool IsBlocked(string from, string to) => _held.Count > 0 && _held.ContainsKey(Direction(from, to));
+    /// <summary>From now on nothing reaches this address, and nothing leaves it.</summary>
+    public void Unplug(string address) => _unplugged.Add(address);
+
+    public bool IsBlocked(string from, string to) => IsUnplugged(from, to) || (_held.Count > 0 && _held.ContainsKey(Direction(from, to)));
+
+    private bool IsUnplugged(string from, string to) => _unplugged.Contains(from) || _unplugged.Contains(to);
 
     /// <summary>Runs the action now, or when the direction is opened.</summary>
     internal void Pass(string from, string to, Action pass)
     {
+        if (IsUnplugged(from, to))
+            return;
         if (_held.Count > 0 && _held.TryGetValue(Direction(from, to), out var waiting))
             waiting.Add(pass);
         else
@@ -60,6 +76,16 @@ public sealed class SimulatedLinks(SimulatedWorld world)
     }
 
     private static string Direction(string from, string to) => $"{from}>{to}";
+}
+
+/// <summary>What a firewall does to a new connection.</summary>
+public enum FirewallAction
+{
+    Accept,
+    Drop,
+
+    /// <summary>The caller sees a refusal, as it does when the address leads to another machine.</summary>
+    Reject,
 }
 
 /// <summary>Additional delays and losses on all links.</summary>

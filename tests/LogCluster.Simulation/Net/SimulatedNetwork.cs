@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Networking;
@@ -19,12 +20,14 @@ public sealed class SimulatedNetwork : INetwork
     private readonly SimulatedNode _node;
     private readonly SortedDictionary<int, SimulatedListener> _listeners = [];
     private readonly List<SimulatedChannel> _channels = [];
+    private readonly HostNames _names;
     private int _nextPort = EphemeralPortFirst;
 
     internal SimulatedNetwork(SimulatedWorld world, SimulatedNode node, SimulatedContext context)
     {
         _world = world;
         _node = node;
+        _names = new HostNames(name => world.Names.LookUpAsync(name, node.Time), node.Time);
         Context = context;
     }
 
@@ -46,16 +49,43 @@ public sealed class SimulatedNetwork : INetwork
         return listener;
     }
 
+    public async Task<IReadOnlyList<string>> AddressesOfAsync(string host, CancellationToken cancellation) =>
+        _world.Names.Has(host) ? await _names.AddressesOfAsync(host, cancellation) : [host];
+
     public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
     {
         Connecting?.Invoke(peer);
-        await Task.Delay(_world.Links.NextDelay(), _node.Time, cancellation);
-        while (_world.Links.IsBlocked(_node.Name, peer.Host) || _world.Links.IsBlocked(peer.Host, _node.Name))
+        try
+        {
+            return _world.Names.Has(peer.Host)
+                ? await _names.ConnectAsync(peer.Host, (address, lost) => DialAsync(peer with { Host = address }, lost), cancellation)
+                : await DialAsync(peer, cancellation);
+        }
+        catch (Exception e) when (e is SocketException or OperationCanceledException)
+        {
+            throw ConnectFailures.Of(peer, e);
+        }
+    }
+
+    /// <summary>Connects to an address without a look-up.</summary>
+    internal async Task<IFrameChannel> DialAsync(PeerAddress peer, CancellationToken cancellation)
+    {
+        var links = _world.Links;
+        await Task.Delay(links.NextDelay(), _node.Time, cancellation);
+        while (
+            links.IsBlocked(_node.Address, peer.Host)
+            || links.IsBlocked(peer.Host, _node.Address)
+            || links.Firewall(_node.Name, peer) == FirewallAction.Drop
+        )
             await Task.Delay(ConnectInterval, _node.Time, cancellation);
-        var target = _world.Nodes.FirstOrDefault(node => node.Name == peer.Host)?.SimulatedNetwork;
-        if (target is null || !target._listeners.TryGetValue(peer.Port, out var listener))
-            throw new IOException($"Cannot connect to {peer}: connection refused.");
-        var local = new PeerAddress(_node.Name, _nextPort++);
+        var target = _world.Nodes.FirstOrDefault(node => node.Address == peer.Host)?.SimulatedNetwork;
+        if (
+            target is null
+            || links.Firewall(_node.Name, peer) == FirewallAction.Reject
+            || !target._listeners.TryGetValue(peer.Port, out var listener)
+        )
+            throw new SocketException((int)SocketError.ConnectionRefused, "connection refused");
+        var local = new PeerAddress(_node.Address, _nextPort++);
         var near = new SimulatedChannel(_world, Context, local, peer);
         var far = new SimulatedChannel(_world, target.Context, peer, local);
         near.Join(far);
@@ -72,6 +102,9 @@ public sealed class SimulatedNetwork : INetwork
             channel.Break();
         _channels.Clear();
     }
+
+    /// <summary>Drops the connections that have been idle for this long, without a word, as a load balancer does.</summary>
+    public void DropIdle(TimeSpan idleTime) => _channels.ForEach(channel => channel.DropIfIdle(idleTime));
 
     /// <summary>Breaks one open connection at random.</summary>
     public void BreakOne()

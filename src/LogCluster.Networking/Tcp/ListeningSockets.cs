@@ -1,0 +1,80 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace LogCluster.Networking.Tcp;
+
+/// <summary>
+/// Opens the sockets of a listener. An empty host, <c>0.0.0.0</c> and <c>::</c> stand for all addresses of both families, as in Java. A
+/// name stands for each of its addresses that this machine has, because clients differ in which one they take.
+/// </summary>
+public static class ListeningSockets
+{
+    /// <summary>How often to draw a free port. One that is free on the first address may be taken on another.</summary>
+    private const int PortDrawsMax = 10;
+
+    /// <summary>
+    /// Returns at least one socket, all on one port, those for IPv4 first. The caller disposes them. Blocks while it looks a name up.
+    /// Throws <see cref="SocketException"/>.
+    /// </summary>
+    public static IReadOnlyList<Socket> Open(PeerAddress address, int backlog) =>
+        Open(
+            address.Host is "" or "0.0.0.0" ? [Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any]
+                : IPAddress.TryParse(address.Host, out var numeric) ? [numeric]
+                : SystemResolver.LookUp(address.Host),
+            address.Port,
+            backlog
+        );
+
+    /// <summary>The same for the addresses of a name.</summary>
+    public static IReadOnlyList<Socket> Open(IReadOnlyList<IPAddress> addresses, int port, int backlog)
+    {
+        for (var draws = 1; ; draws++)
+        {
+            var sockets = new List<Socket>();
+            try
+            {
+                foreach (var address in addresses.OrderBy(address => address.AddressFamily))
+                {
+                    var endPoint = new IPEndPoint(address, sockets is [{ LocalEndPoint: IPEndPoint first }, ..] ? first.Port : port);
+                    if (TryOpen(endPoint, backlog) is { } socket)
+                        sockets.Add(socket);
+                }
+
+                return sockets.Count > 0 ? sockets : throw new SocketException((int)SocketError.AddressNotAvailable);
+            }
+            catch (SocketException e)
+            {
+                sockets.ForEach(socket => socket.Dispose());
+                if (port != 0 || e.SocketErrorCode != SocketError.AddressAlreadyInUse || draws == PortDrawsMax)
+                    throw;
+            }
+        }
+    }
+
+    /// <summary>Returns null if this machine does not have the address.</summary>
+    private static Socket? TryOpen(IPEndPoint endPoint, int backlog)
+    {
+        Socket? socket = null;
+        try
+        {
+            socket = new Socket(endPoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
+            if (endPoint.Address.Equals(IPAddress.IPv6Any))
+                socket.DualMode = true;
+            // Accepted connections inherit it. As in Kafka, the operating system decides when to probe them.
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, optionValue: true);
+            socket.Bind(endPoint);
+            socket.Listen(backlog);
+            return socket;
+        }
+        catch (SocketException e)
+        {
+            socket?.Dispose();
+            // The last one is for a link-local address without its interface.
+            if (
+                e.SocketErrorCode is SocketError.AddressNotAvailable or SocketError.AddressFamilyNotSupported or SocketError.InvalidArgument
+            )
+                return null;
+            throw;
+        }
+    }
+}
