@@ -8,6 +8,7 @@ public sealed class ClusterTests(ITestOutputHelper output)
     private const int Seeds = 25;
     private const int SeedsWithReassignments = 10;
     private const int UnreplicatedSeeds = 10;
+    private const int NetworkSeeds = 20;
 
     public static TheoryData<string> Mistakes => [.. ClusterMistakeList.Names];
 
@@ -41,6 +42,15 @@ public sealed class ClusterTests(ITestOutputHelper output)
         var runs = Enumerable.Range(1, UnreplicatedSeeds).AsParallel().Select(seed => ClusterScenario.RunUnreplicated(seed)).ToList();
 
         Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
+    }
+
+    [Fact]
+    public void Names_and_firewalls_fence_no_healthy_broker_and_stall_no_client()
+    {
+        var runs = Enumerable.Range(1, NetworkSeeds).AsParallel().Select(seed => NetworkScenario.Run(seed)).ToList();
+
+        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
+        Assert.Equal(runs.Single(run => run.Seed == 3).TraceHash, NetworkScenario.Run(3).TraceHash);
     }
 
     [Fact]

@@ -29,6 +29,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("unreplicated", ClusterScenario.RunUnreplicated, []),
+        new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
