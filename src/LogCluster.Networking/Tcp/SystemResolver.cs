@@ -33,17 +33,15 @@ internal static partial class SystemResolver
     {
         try
         {
-            return Task.Factory.StartNew<IReadOnlyList<string>>(
-                () => [.. LookUp(name).Select(SocketNetwork.Spell)],
-                CancellationToken.None,
-                TaskCreationOptions.LongRunning,
-                TaskScheduler.Default
-            );
+            return Task.Factory.StartNew(Find, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         }
         catch (TaskSchedulerException)
         {
-            throw new SocketException((int)SocketError.TryAgain, "The system allows no further thread to look the name up");
+            // The host allows no further thread.
+            return Task.Run(Find);
         }
+
+        IReadOnlyList<string> Find() => [.. LookUp(name).Select(SocketNetwork.Spell)];
     }
 
     /// <summary>

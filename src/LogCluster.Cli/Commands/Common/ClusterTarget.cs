@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text;
 using LogCluster.Cli.Output;
 using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
 using LogCluster.Security;
 using LogCluster.Security.Settings;
 using LogCluster.Security.Tls;
@@ -37,6 +38,7 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
                 SslOptions = tls.OptionsFor(host),
                 AllowAutoRedirect = false,
                 UseProxy = false,
+                ConnectCallback = OutgoingSockets.ConnectHttpAsync,
             }
         );
         if (ReadSecurity().Sasl?.Account is var (user, password))

@@ -4,6 +4,7 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -47,7 +48,9 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
         var isLoopback = target == "localhost" || (IPAddress.TryParse(target, out var address) && IPAddress.IsLoopback(address));
         var authority = new PeerAddress(target, int.Parse(listener.AsSpan(colon + 1), CultureInfo.InvariantCulture));
         // A password travels only over TLS. No proxy is needed: this command has just reached the node without one.
-        using var http = hasTls ? cluster.OpenHttps(target) : new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        using var http = hasTls
+            ? cluster.OpenHttps(target)
+            : new HttpClient(new SocketsHttpHandler { UseProxy = false, ConnectCallback = OutgoingSockets.ConnectHttpAsync });
         http.Timeout = Patience;
         foreach (var (file, page) in Pages)
         {
