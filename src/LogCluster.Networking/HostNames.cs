@@ -100,7 +100,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         entry.LookedUpAt = time.GetTimestamp();
     }
 
-    /// <summary>What is known of one name. At most one look-up of it runs at a time.</summary>
+    /// <summary>The addresses of one name. At most one look-up of it runs at a time.</summary>
     private sealed class Entry
     {
         public Task LookUp { get; set; } = Task.CompletedTask;

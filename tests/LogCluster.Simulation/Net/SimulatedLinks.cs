@@ -17,7 +17,7 @@ public sealed class SimulatedLinks(SimulatedWorld world)
     private readonly HashSet<string> _unplugged = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// What happens to a new connection, by the name of the machine that opens it and by its target. Responses always pass, so a link may
+    /// Decides on a new connection, by the name of the machine that opens it and by its target. Responses always pass, so a link may
     /// work in one direction only.
     /// </summary>
     public Func<string, PeerAddress, FirewallAction> Firewall { get; set; } = (_, _) => FirewallAction.Accept;
