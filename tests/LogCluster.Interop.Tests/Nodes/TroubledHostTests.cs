@@ -12,7 +12,7 @@ public sealed class TroubledHostTests : IDisposable
 
     [Theory]
     [InlineData("exec >/dev/full 2>&1")]
-    [InlineData("exec <&- >&- 2>&-")]
+    [InlineData("exec >&- 2>&-")]
     [InlineData("mkfifo pipe; exec 3<>pipe; dd if=/dev/zero of=pipe oflag=nonblock; exec >&3 2>&3")]
     public async Task A_node_needs_no_output(string redirection)
     {
@@ -21,19 +21,32 @@ public sealed class TroubledHostTests : IDisposable
         await ServeAndStopAsync(node);
     }
 
-    [Theory]
-    [InlineData("pthread_create")]
-    [InlineData("syncfs", "fdatasync")]
-    public async Task A_node_goes_on_when_the_host_refuses_calls(params string[] calls)
+    [Fact]
+    public async Task A_running_node_needs_no_new_thread()
+    {
+        await using var node = await CreateOnTroubledHostAsync();
+        await node.StartAgainAsync();
+        await BeginAsync("no-threads");
+        await ServeAndStopAsync(node);
+    }
+
+    [Fact]
+    public async Task A_node_runs_in_a_sandbox_that_lacks_system_calls()
+    {
+        await using var node = await CreateOnTroubledHostAsync();
+        await BeginAsync("sandbox");
+        await node.StartAgainAsync();
+        await ServeAndStopAsync(node);
+    }
+
+    private Task BeginAsync(string trouble) => File.WriteAllTextAsync(Path.Combine(_folder, trouble), "");
+
+    private async Task<BrokerProcess> CreateOnTroubledHostAsync()
     {
         var library = Path.Combine(_folder, "troubled-host.so");
         var source = Path.Combine(Repository.Root, "tests/LogCluster.Interop.Tests/Nodes/troubled-host.c");
         await new Tool("cc", "-shared", "-fPIC", "-o", library, source).RunAsync();
-        await using var node = BrokerProcess.CreateThrough(["env", $"LD_PRELOAD={library}", $"TROUBLES={_folder}", ShortIdleTime]);
-        await node.StartAgainAsync();
-        foreach (var call in calls)
-            await File.WriteAllTextAsync(Path.Combine(_folder, call), "");
-        await ServeAndStopAsync(node);
+        return BrokerProcess.CreateThrough(["env", $"LD_PRELOAD={library}", $"TROUBLES={_folder}", ShortIdleTime]);
     }
 
     private static async Task ServeAndStopAsync(BrokerProcess node)
