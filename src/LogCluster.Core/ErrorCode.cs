@@ -181,6 +181,10 @@ public static class ErrorCodes
                 or ErrorCode.ShareSessionNotFound
                 or ErrorCode.InvalidShareSessionEpoch
                 or ErrorCode.ShareSessionLimitReached;
+
+    /// <summary>Whether a topic refuses a batch for its size or for one of its records. Others of them may pass in another batch.</summary>
+    public static bool RefusesRecords(this ErrorCode code) =>
+        code is ErrorCode.InvalidRecord or ErrorCode.InvalidTimestamp or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
 }
 
 /// <summary>The reason for rejecting a request, as the client receives it. The message is Kafka's where Kafka has one.</summary>

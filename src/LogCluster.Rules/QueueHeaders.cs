@@ -17,6 +17,9 @@ public static class QueueHeaders
 
     public const string DeadReason = "x-dead-letter-reason";
 
+    /// <summary>Marks a dead letter whose record had no key. It has one only because its topic is compacted.</summary>
+    public const string DeadKeyless = "x-dead-letter-keyless";
+
     /// <summary>The headers of a queue's dead letter begin with this (KIP-1191).</summary>
     public const string DeadLetterPrefix = "__dlq.errors.";
 

@@ -33,9 +33,13 @@ public sealed record DeadLetter(
     /// <summary>Key, value and headers were read from the origin.</summary>
     public bool IsRestored { get; init; }
 
-    public static DeadLetter Of(ConsumedRecord record) =>
-        DeadLetterFormat.All.Select(format => format.Read(record)).FirstOrDefault(letter => letter is not null)
-        ?? new(record, null, null, null, null, null, null, null, null);
+    public static DeadLetter Of(ConsumedRecord record)
+    {
+        if (record.Header(QueueHeaders.DeadKeyless) is not null)
+            record = record with { Key = null, Headers = [.. record.Headers.Where(header => header.Key != QueueHeaders.DeadKeyless)] };
+        return DeadLetterFormat.All.Select(format => format.Read(record)).FirstOrDefault(letter => letter is not null)
+            ?? new(record, null, null, null, null, null, null, null, null);
+    }
 }
 
 /// <summary>Selects dead letters. Null matches all.</summary>

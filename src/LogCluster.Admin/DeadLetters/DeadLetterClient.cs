@@ -83,7 +83,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return [.. letters.Select(letter => Restore(letter, originals.GetValueOrDefault((letter.Topic, letter.Partition, letter.Offset))))];
     }
 
-    /// <summary>The origin may be a later topic of the same name. Only our own dead letters state its id.</summary>
+    /// <summary>The origin may be a later topic of the same name, or truncated. Only our own dead letters state id and epoch.</summary>
     private static DeadLetter Restore(DeadLetter letter, (ConsumedRecord? Record, Uuid TopicId) found)
     {
         var (original, statedId) = (found.Record, letter.Record.HeaderText($"{QueueHeaders.DeadLetterPrefix}topic.id"));
@@ -92,9 +92,10 @@ public sealed partial class DeadLetterClient(AdminClient admin)
                 $"The dead letter at offset {letter.Record.Offset} of {letter.Record.Partition} points to a newer record, "
                     + "perhaps of another topic with the same name. Select the other offsets."
             );
+        var statedEpoch = letter.Record.HeaderText($"{QueueHeaders.DeadLetterPrefix}leader.epoch");
         var isSame = statedId is null
             ? letter.IsPointer || letter.Record.Value.AsSpan().SequenceEqual(original?.Value)
-            : statedId == $"{found.TopicId}";
+            : statedId == $"{found.TopicId}" && (statedEpoch is null || statedEpoch == $"{original?.LeaderEpoch}");
         return original is not null && isSame
             ? letter with
             {

@@ -51,6 +51,24 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         return Sent = SendAfterAsync(Sent, batch, count);
     }
 
+    /// <summary>Sends the current batch alone. Returns the refusal of its records, after which other batches may follow.</summary>
+    public async Task<AdminException?> SendOrRefuseAsync()
+    {
+        Invariant.Check(Sent.IsCompleted);
+        var sequence = _nextSequence;
+        try
+        {
+            await Send();
+            return null;
+        }
+        catch (AdminException refusal) when (refusal.Error.RefusesRecords())
+        {
+            _nextSequence = sequence;
+            Sent = Task.CompletedTask;
+            return refusal;
+        }
+    }
+
     private async Task SendAfterAsync(Task before, byte[] batch, int count)
     {
         await before;

@@ -2,16 +2,14 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Consumers;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Groups;
-using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Records;
 
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
 /// Sends dead letters back, each once. A transaction would not do: share groups read aborted records by default. So it notes each chunk in
 /// the <see cref="RedriveLedger"/> first, and after an interruption it looks into the targets for the records that did arrive. It is a
-/// member of the ledger's group meanwhile, which makes a second redrive wait.
+/// member of the ledger's group meanwhile, which makes a second redrive wait. A letter that its target refuses stays open.
 /// </summary>
 /// <param name="target">Null sends each record to its origin.</param>
 public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? target) : IDisposable
@@ -20,15 +18,23 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     private const int SessionTimeoutMs = 10_000;
 
     private readonly GroupMembership _member = new(admin, RedriveLedger.GroupOf(query.Topic), [query.Topic], SessionTimeoutMs);
-    private readonly Dictionary<string, (TopicInfo Topic, RecordProducer Producer)> _targets = new(StringComparer.Ordinal);
+    private readonly DeadLetterSender _sender = new(admin.Cluster);
     private readonly HashSet<string?> _arrived = new(StringComparer.Ordinal);
 
+    private RefusedLetter? _firstRefused;
+    private long _refusedCount;
     private long _sentCount;
 
     /// <summary>The number of pointers whose records the origin no longer has.</summary>
     private long _goneCount;
 
     private long NowMs => admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private string Refusals =>
+        _firstRefused is var (partition, offset, reason)
+            ? $" {_refusedCount} dead letters stay, because their targets refuse them. "
+                + $"The first is at offset {offset} of {partition}. {reason}"
+            : "";
 
     /// <summary>Counts the dead letters that are left to send. Refuses if one has no target, or its target does not exist.</summary>
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
@@ -72,18 +78,11 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             await _member.LeaveAsync();
         }
 
-        return _goneCount == 0
-            ? _sentCount
-            : throw new AdminException(
-                $"Sent {_sentCount} records. {_goneCount} dead letters only point to records that their origin no longer has."
-            );
+        var gone = _goneCount == 0 ? "" : $" {_goneCount} dead letters only point to records that their origin no longer has.";
+        return _goneCount + _refusedCount == 0 ? _sentCount : throw new AdminException($"Sent {_sentCount} records.{gone}{Refusals}");
     }
 
-    public void Dispose()
-    {
-        foreach (var (_, producer) in _targets.Values)
-            producer.Dispose();
-    }
+    public void Dispose() => _sender.Dispose();
 
     private async Task KeepAliveAsync(CancellationToken stop)
     {
@@ -105,38 +104,40 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     {
         var fetcher = await (query with { Partition = partition.Partition }).OpenAsync(admin);
         var logStart = (await admin.Offsets.FindAsync([partition], OffsetClient.Earliest))[partition].Offset;
+        ledger.ForgetBelow(partition, logStart);
         var from = fetcher.Positions[partition];
         var open = fetcher
             .ReadAsync(cancellation)
             .Select(DeadLetter.Of)
             .Where(letter => query.Filter.Matches(letter) && !ledger.Covers(letter));
+        var refused = new List<long>();
         await foreach (var chunk in open.Chunk(ChunkSize))
         {
             cancellation.ThrowIfCancellationRequested();
+            var closesGaps = from <= logStart && query.Filter == new DeadLetterFilter() && refused.Count == 0;
+            if (!closesGaps && ledger.IsCrowded(partition))
+                throw new AdminException(
+                    $"Sent {_sentCount} records. The redriven letters of {partition} are too scattered to remember more. "
+                        + $"Redrive all of them to a target that takes them, or trim the topic.{Refusals}"
+                );
             var letters = await new DeadLetterClient(admin).RestoreAsync(
                 [.. chunk.Where(letter => !_arrived.Contains(letter.Record.Address))],
                 cancellation
             );
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
             var reach = chunk[^1].Record.Offset + 1;
+            var first = chunk[0].Record.Offset;
+            var targets = letters.Select(TargetOf).Distinct(StringComparer.Ordinal);
+            await NoteAsync(ledger.Begin(partition, new(query.Filter, first, first, reach, NowMs, [.. targets])));
+            refused.AddRange(await SendAsync(letters, onSent));
             await NoteAsync(
-                new(
-                    query.Filter,
-                    from,
-                    chunk[0].Record.Offset,
-                    reach,
-                    NowMs,
-                    [.. letters.Select(TargetOf).Distinct(StringComparer.Ordinal)]
-                )
+                ledger.Complete(partition, new(query.Filter, from, reach, reach, Epoch: chunk[^1].Record.LeaderEpoch), refused)
             );
-            await SendAsync(letters);
-            await NoteAsync(new(query.Filter, from, reach, reach));
-            onSent(letters.Count);
         }
 
-        async Task NoteAsync(RedriveRun run)
+        async Task NoteAsync(GroupOffset progress)
         {
-            var offsets = new Dictionary<TopicPartition, GroupOffset> { [partition] = ledger.Add(partition, run, logStart) };
+            var offsets = new Dictionary<TopicPartition, GroupOffset> { [partition] = progress };
             var error = _member.Assignment.Contains(partition) ? await _member.CommitAsync(offsets) : ErrorCode.RebalanceInProgress;
             if (error is ErrorCode.RebalanceInProgress or ErrorCode.UnknownMemberId or ErrorCode.IllegalGeneration)
                 throw new AdminException($"Another redrive of {query.Topic} is running. Try again when it has ended.");
@@ -144,37 +145,15 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         }
     }
 
-    private async Task SendAsync(List<DeadLetter> letters)
+    /// <summary>Returns the offsets of the letters that were refused.</summary>
+    private async Task<List<long>> SendAsync(List<DeadLetter> letters, Action<long> onSent)
     {
-        foreach (var letter in letters)
-        {
-            var name = TargetOf(letter);
-            if (!_targets.TryGetValue(name, out var to))
-            {
-                var topic = await admin.Cluster.RequireTopicAsync(name);
-                // The original may have fitted its topic only because it was compressed.
-                _targets[name] = to = (
-                    topic,
-                    await RecordProducer.CreateAsync(admin.Cluster, topic, new() { Codec = CompressionCodec.Gzip })
-                );
-            }
-
-            var headers = letter
-                .OwnHeaders.Where(header => header.Key != QueueHeaders.RedriveOf)
-                .Select(header => RecordHeader.Of(header.Key, header.Value));
-            var partition = name == letter.Topic ? to.Topic.Find(letter.Partition ?? -1)?.Partition : null;
-            await to.Producer.AppendAsync(
-                partition,
-                NowMs,
-                letter.Record.Key,
-                letter.Record.Value,
-                [.. headers, RecordHeader.OfText(QueueHeaders.RedriveOf, letter.Record.Address)]
-            );
-        }
-
-        foreach (var (_, producer) in _targets.Values)
-            await producer.FlushAsync();
-        _sentCount += letters.Count;
+        var refused = await _sender.SendAsync(letters, TargetOf);
+        _firstRefused ??= refused.FirstOrDefault();
+        _refusedCount += refused.Count;
+        _sentCount += letters.Count - refused.Count;
+        onSent(letters.Count - refused.Count);
+        return refused.ConvertAll(letter => letter.Offset);
     }
 
     private string TargetOf(DeadLetter letter) =>

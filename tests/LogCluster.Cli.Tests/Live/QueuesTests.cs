@@ -80,21 +80,38 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
+    public async Task A_large_or_keyless_dead_letter_stays_and_stops_no_others()
+    {
+        var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
+        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=400 --set cleanup.policy=compact");
+        var produce = $"produce {dead} --key k --header x-source-topic={origin}";
+        await Logctl.LinesAsync($"{produce} --header x-dead-letter-keyless=true", "keyless");
+        await Logctl.LinesAsync(produce, $"a\n{new string('x', 600_000)}\nbb");
+        for (var attempt = 0; attempt < 2; attempt++)
+            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "2 dead letters stay");
+        Assert.Equal(["a", "bb"], await Logctl.LinesAsync($"consume {origin}"));
+        await Logctl.LinesAsync($"config alter topic/{origin} --unset max.message.bytes --unset cleanup.policy");
+        await Logctl.LinesAsync($"deadletters redrive {dead} --origin {origin} --execute");
+        Assert.Equal([1, 2, 7, 600_000], (await Logctl.LinesAsync($"consume {origin}")).Select(line => line.Length));
+    }
+
+    [Fact]
     public async Task A_redrive_finds_the_records_that_arrived_unnoted()
     {
         var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
-        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=400");
-        await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", $"small\n{new string('x', 600_000)}");
-        for (var attempt = 0; attempt < 3; attempt++)
-            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "MESSAGE_TOO_LARGE");
+        await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", "first");
+        await Logctl.LinesAsync($"consume {dead} --group {dead}");
+        // No client may write there, so each redrive fails in the middle of its chunk.
+        await Logctl.LinesAsync($"produce {dead} --header x-source-topic=__consumer_offsets", "second");
+        for (var attempt = 0; attempt < 2; attempt++)
+            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "INVALID_TOPIC");
         Assert.Equal(
             1,
             Assert.Single(await Logctl.ColumnsAsync($"offsets describe redrive.{dead}", "metadata")).Split("SendingSinceMs").Length - 1
         );
-        Assert.Equal(["small"], await Logctl.LinesAsync($"consume {origin}"));
-        await Logctl.LinesAsync($"config alter topic/{origin} --unset max.message.bytes");
-        await Logctl.LinesAsync($"deadletters redrive {dead} --origin {origin} --execute");
-        Assert.Equal([5, 600_000], (await Logctl.LinesAsync($"consume {origin}")).Select(line => line.Length));
+        Assert.Equal(["first"], await Logctl.LinesAsync($"consume {origin}"));
+        await Logctl.LinesAsync($"deadletters redrive {dead} --target {origin} --execute");
+        Assert.Equal(["first", "second"], await Logctl.LinesAsync($"consume {origin}"));
     }
 
     [Fact]
@@ -114,7 +131,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
-    public async Task A_pointer_is_followed_only_into_its_own_topic()
+    public async Task A_pointer_is_followed_only_into_its_own_topic_and_epoch()
     {
         await Logctl.LinesAsync("topics create p");
         await Logctl.LinesAsync("topics create dlq.p --config errors.deadletterqueue.group.enable=true");
@@ -122,10 +139,16 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.LinesAsync($"produce p --timestamp {DateTimeOffset.UtcNow.AddMinutes(10).ToUnixTimeMilliseconds()}", "ahead");
         await Logctl.LinesAsync("consume p --share-group p -n 1 --ack reject");
         await Logctl.UntilAsync("ahead", "deadletters show dlq.p", "value");
+        var headers = $"topic=p partition=0 offset=0 topic.id={await IdOfOriginAsync()} leader.epoch=9".Split(' ');
+        await Logctl.LinesAsync($"produce dlq.p {string.Join(' ', headers.Select(one => $"--header __dlq.errors.{one}"))}", "truncated");
+        Assert.Equal(["truncated"], await Logctl.ColumnsAsync("deadletters show dlq.p --from 1", "value"));
         await Logctl.LinesAsync("topics delete p --execute");
         await Logctl.LinesAsync("topics create p");
         await Logctl.LinesAsync("produce p", "unrelated");
         (await Logctl.RunAsync("deadletters redrive dlq.p --execute")).Failed(1, "no longer has");
-        Assert.Equal(["unrelated"], await Logctl.LinesAsync("consume p"));
+        Assert.Equal(["unrelated", "truncated"], await Logctl.LinesAsync("consume p"));
+
+        async Task<string> IdOfOriginAsync() =>
+            Assert.Single(await Logctl.ColumnsAsync("consume dlq.p", "headers")).Split("topic.id")[1].Split('"')[2];
     }
 }

@@ -1,0 +1,87 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Records;
+
+namespace LogCluster.Admin.DeadLetters;
+
+/// <summary>
+/// Writes the records of dead letters to their targets, in order. It halves a refused batch until the records at fault stand alone, so they
+/// stop no others. Used by one caller at a time, which disposes it.
+/// </summary>
+internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
+{
+    /// <summary>The original may have fitted its topic only because it was compressed.</summary>
+    private static readonly ProducerSettings Settings = new() { Codec = CompressionCodec.Gzip };
+
+    private readonly Dictionary<string, TopicInfo> _topics = new(StringComparer.Ordinal);
+    private readonly Dictionary<TopicPartition, PartitionProducer> _producers = [];
+    private ProducerIdentity? _identity;
+
+    /// <summary>Chooses the partition for records without a key.</summary>
+    private int _callCount;
+
+    /// <summary>Returns the letters that their targets refuse. Throws <see cref="AdminException"/> for any other failure.</summary>
+    public async Task<List<RefusedLetter>> SendAsync(List<DeadLetter> letters, Func<DeadLetter, string> targetOf)
+    {
+        _identity ??= await ProducerIdentity.RequestAsync(cluster);
+        foreach (var name in letters.Select(targetOf).Where(name => !_topics.ContainsKey(name)))
+            _topics[name] = await cluster.RequireTopicAsync(name);
+        var refused = await Task.WhenAll(
+            letters
+                .GroupBy(letter => PartitionOf(letter, _topics[targetOf(letter)]))
+                .Select(same => SendAsync(ProducerOf(same.Key), [.. same]))
+        );
+        _callCount++;
+        return [.. refused.SelectMany(some => some).OrderBy(letter => letter.Offset)];
+    }
+
+    public void Dispose()
+    {
+        foreach (var producer in _producers.Values)
+            producer.Dispose();
+    }
+
+    private async Task<List<RefusedLetter>> SendAsync(PartitionProducer producer, List<DeadLetter> letters)
+    {
+        if (letters.Count == 1 || letters.Sum(letter => (long)letter.Record.SizeBytes) <= Settings.BatchBytes)
+        {
+            letters.ForEach(letter => Append(producer, letter));
+            if (await producer.SendOrRefuseAsync() is not { } refusal)
+                return [];
+            if (letters is [{ Record: var alone }])
+                return [new(alone.Partition, alone.Offset, refusal.Message)];
+        }
+
+        var half = letters.Count / 2;
+        return [.. await SendAsync(producer, letters[..half]), .. await SendAsync(producer, letters[half..])];
+    }
+
+    private void Append(PartitionProducer producer, DeadLetter letter)
+    {
+        var headers = letter
+            .OwnHeaders.Where(header => header.Key != QueueHeaders.RedriveOf)
+            .Select(header => RecordHeader.Of(header.Key, header.Value));
+        producer.Append(
+            cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            letter.Record.Key,
+            letter.Record.Value,
+            [.. headers, RecordHeader.OfText(QueueHeaders.RedriveOf, letter.Record.Address)]
+        );
+    }
+
+    private TopicPartition PartitionOf(DeadLetter letter, TopicInfo topic)
+    {
+        if (topic.Name == letter.Topic && topic.Find(letter.Partition ?? -1) is { } origin)
+            return new(topic.Name, origin.Partition);
+        if (letter.Record.Key is { } key)
+            return new(topic.Name, Partitioner.ForKey(key, topic.Partitions.Count));
+        var led = topic.Partitions.Where(partition => partition.Leader != NodeId.None).ToList();
+        return new(topic.Name, led.Count == 0 ? 0 : led[_callCount % led.Count].Partition);
+    }
+
+    private PartitionProducer ProducerOf(TopicPartition partition) =>
+        _producers.TryGetValue(partition, out var known) ? known : _producers[partition] = new(cluster, partition, Settings, _identity);
+}
+
+/// <summary>The place of a dead letter, and the sentence with which its target refuses it.</summary>
+internal sealed record RefusedLetter(TopicPartition Partition, long Offset, string Reason);

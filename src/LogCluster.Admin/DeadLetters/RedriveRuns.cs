@@ -1,0 +1,64 @@
+using System.IO.Compression;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace LogCluster.Admin.DeadLetters;
+
+/// <summary>
+/// Writes the runs of one partition as the metadata of an offset, which has 4,096 characters (<c>offset.metadata.max.bytes</c>). A few runs
+/// are plain JSON. More are packed: each offset as its distance from the one before, compressed, in Base64.
+/// </summary>
+internal static partial class RedriveRuns
+{
+    /// <summary>Above this length, only the room for the runs of one more chunk is left.</summary>
+    public const int CrowdedLength = 3_072;
+
+    /// <summary>It begins like JSON, so that an older tool fails instead of sending everything again.</summary>
+    private const string PackedPrefix = "[packed]";
+
+    public static string Encode(List<RedriveRun> runs)
+    {
+        var json = JsonSerializer.Serialize(runs, Json.Default.ListRedriveRun);
+        if (json.Length <= CrowdedLength)
+            return json;
+        var sorted = runs.OrderBy(run => run.From).ToList();
+        var distances = sorted.Select(
+            (run, index) =>
+                run with
+                {
+                    From = run.From - (index == 0 ? 0 : sorted[index - 1].From),
+                    SentEnd = run.SentEnd - run.From,
+                    AttemptedEnd = run.AttemptedEnd - run.SentEnd,
+                }
+        );
+        using var packed = new MemoryStream();
+        using (var deflate = new DeflateStream(packed, CompressionLevel.SmallestSize))
+            JsonSerializer.Serialize(deflate, [.. distances], Json.Default.ListRedriveRun);
+        return PackedPrefix + Convert.ToBase64String(packed.ToArray());
+    }
+
+    /// <summary>Metadata that no redrive has written has no runs.</summary>
+    public static List<RedriveRun> Decode(string? metadata)
+    {
+        if (metadata is not ['[', ..])
+            return [];
+        if (!metadata.StartsWith(PackedPrefix, StringComparison.Ordinal))
+            return JsonSerializer.Deserialize(metadata, Json.Default.ListRedriveRun)!;
+        using var deflate = new DeflateStream(
+            new MemoryStream(Convert.FromBase64String(metadata[PackedPrefix.Length..])),
+            CompressionMode.Decompress
+        );
+        var runs = new List<RedriveRun>();
+        foreach (var run in JsonSerializer.Deserialize(deflate, Json.Default.ListRedriveRun)!)
+        {
+            var first = run.From + (runs.Count == 0 ? 0 : runs[^1].From);
+            runs.Add(run with { From = first, SentEnd = first + run.SentEnd, AttemptedEnd = first + run.SentEnd + run.AttemptedEnd });
+        }
+
+        return runs;
+    }
+
+    [JsonSerializable(typeof(List<RedriveRun>))]
+    [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+    private sealed partial class Json : JsonSerializerContext;
+}
