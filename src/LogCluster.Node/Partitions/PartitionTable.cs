@@ -311,7 +311,6 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         );
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
-        log.RemoveExpiredProducers(NowMs);
         var partition = new Partition(topicId, log, settings, LeadershipOf(placed), context, directories.HighWatermarkOf(log));
         if (directories.Of(log).IsOffline)
             partition.TakeOffline();

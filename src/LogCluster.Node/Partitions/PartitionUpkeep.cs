@@ -18,8 +18,11 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
 
     private const long ProducersIntervalMs = 600_000;
 
+    /// <summary>No producer could retry while the node was down. So after a start each gets this time, or its expiration if less.</summary>
+    private const long ProducersGraceMs = 3_600_000;
+
     private long _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs);
-    private long _producersFromMs;
+    private long _producersFromMs = monotonicMs + Math.Min(ProducersGraceMs, partition.Log.Config.ProducerIdExpirationMs);
 
     public Partition Partition => partition;
 

@@ -70,7 +70,14 @@ public sealed class LeaderAppends
         var (validation, nowMs) = (_partition.Settings.Validation, _context.NowMs);
         using var batch = RecordBatchValidator.Validate(records, validation, AppendOrigin.Client, produceVersion, nowMs);
         if (!batch.IsValid)
-            return Refuse(batch.Error, batch.Message) with { RecordErrors = batch.RecordErrors };
+        {
+            var mayBeSetting = batch.Error == ErrorCode.MessageTooLarge || batch.RecordErrors.Count > 0;
+            return (mayBeSetting ? FindOriginal(records.Span, leader.Epoch) : null)
+                ?? Refuse(batch.Error, batch.Message) with
+                {
+                    RecordErrors = batch.RecordErrors,
+                };
+        }
         if (_partition.Settings.Rule is { } rule && Check(rule, batch) is { } broken)
             return Refuse(ErrorCode.InvalidRecord, broken.Message) with { RecordErrors = [broken] };
         try
@@ -81,6 +88,24 @@ public sealed class LeaderAppends
         {
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, e.Message);
         }
+    }
+
+    /// <summary>
+    /// The result for a batch that the log has already; null for a new one. Its retry must succeed even if the topic has become stricter,
+    /// because a producer that gets a refusal sends the records again in other batches.
+    /// </summary>
+    private ProduceResult? FindOriginal(ReadOnlySpan<byte> records, LeaderEpoch epoch)
+    {
+        if (
+            RecordBatchHeader.TryRead(records, out var batch) != BatchReadStatus.Complete
+            || _partition.Log.FindProducer(batch.ProducerId)?.FindDuplicate(batch) is not { } original
+        )
+            return null;
+        var appendTimeMs = _partition.Settings.Validation.TimestampType == TimestampType.LogAppendTime ? original.TimestampMs : -1;
+        return new(ErrorCode.None, null, original.BaseOffset, original.LastOffset, appendTimeMs, _partition.Log.LogStartOffset)
+        {
+            LeaderEpoch = epoch,
+        };
     }
 
     /// <summary>The retry of a batch that the log has must succeed, even if the rule has changed.</summary>
@@ -111,6 +136,8 @@ public sealed class LeaderAppends
                 ErrorCode.NotEnoughReplicas,
                 "An earlier batch was refused a moment ago, and has to be sent again first."
             );
+        if (appended.Error == ErrorCode.RecordListTooLarge && FindOriginal(batch.Bytes.Span, epoch) is { } original)
+            return original;
         if (!appended.Succeeded)
             return Refuse(appended.Error);
         var appendTimeMs = validation.TimestampType == TimestampType.LogAppendTime ? appended.MaxTimestampMs : -1;
