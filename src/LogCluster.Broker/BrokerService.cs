@@ -58,6 +58,7 @@ internal sealed class BrokerService : IDisposable
             identity,
             replicas.Partitions.Directories,
             client,
+            services.Gate,
             services.Metadata,
             quorum.Applied,
             quorum.Raft,
@@ -66,7 +67,7 @@ internal sealed class BrokerService : IDisposable
         );
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
-            Gate = _lifecycle.Gate,
+            Gate = services.Gate,
             Quotas = services.Quotas,
         };
         _server = runtime.Serve(table, runtime.Budgets.ClientLimits(config) with { Rates = table.Quotas });

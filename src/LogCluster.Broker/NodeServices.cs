@@ -49,7 +49,8 @@ internal sealed class NodeServices
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         Produce = new(context, replicas.Transactions.Verifier, replicas.Live);
-        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby), config.FetchMaxBytes);
+        Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
+        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes);
         Deletion = new(context);
         ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
     }
@@ -68,6 +69,12 @@ internal sealed class NodeServices
     public CoordinatorTopic ShareStateTopic { get; }
 
     public CoordinatorTopic TransactionTopic { get; }
+
+    /// <summary>
+    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
+    /// before.
+    /// </summary>
+    public FencingGate Gate { get; }
 
     public PartitionFinder Partitions { get; }
 

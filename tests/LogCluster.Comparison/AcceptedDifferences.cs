@@ -54,6 +54,8 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeClientQuotas, "by 'ip user'", "ErrorMessage", OwnMessage),
         new(ApiKey.DescribeClientQuotas, "strictly by 'ip user'", "ErrorMessage", OwnMessage),
         new(ApiKey.DescribeClientQuotas, "a name with", "ErrorMessage", OwnMessage),
+        .. from part in new[] { "ErrorCode", "CurrentLeader" }
+        select new Rule(ApiKey.Fetch, "a follower: beyond the end", part, "only the leader knows that an offset does not exist"),
         new(ApiKey.Fetch, "no replica", "CurrentLeader", "we name the leader from version 12 on, and Kafka from version 16 on"),
         new(ApiKey.FindCoordinator, "a coordinator of no known type", "ErrorMessage", OwnMessage),
         new(

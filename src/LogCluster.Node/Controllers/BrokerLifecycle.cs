@@ -21,6 +21,7 @@ public sealed partial class BrokerLifecycle(
     BrokerIdentity identity,
     LogDirectorySet directories,
     ControllerClient controller,
+    FencingGate gate,
     MetadataCache metadata,
     OffsetMonitor applied,
     RaftDriver raft,
@@ -45,12 +46,6 @@ public sealed partial class BrokerLifecycle(
     private long _brokerEpoch = -1;
     private long _answeredAt;
     private ErrorCode? _rejectedFor;
-
-    /// <summary>
-    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
-    /// before.
-    /// </summary>
-    public FencingGate Gate { get; } = new(time, identity.HeartbeatInterval * 2);
 
     /// <summary>The epoch of this broker's registration; -1 before it.</summary>
     public long BrokerEpoch => Volatile.Read(ref _brokerEpoch);
@@ -133,7 +128,7 @@ public sealed partial class BrokerLifecycle(
                 break;
         }
 
-        Gate.Open();
+        gate.Open();
     }
 
     private async Task RunAsync()
@@ -181,7 +176,7 @@ public sealed partial class BrokerLifecycle(
         }
         catch (LeaderUnavailableException)
         {
-            Gate.OnControllerGone();
+            gate.OnControllerGone();
             return false;
         }
     }
@@ -189,9 +184,9 @@ public sealed partial class BrokerLifecycle(
     /// <summary>Lets requests pass the gate. After a silence this broker must first catch up with the metadata.</summary>
     private async Task ConfirmAsync()
     {
-        if (Gate.IsInDoubt)
+        if (gate.IsInDoubt)
         {
-            Gate.OnControllerBack();
+            gate.OnControllerBack();
             if (
                 await applied.WaitForAsync((await controller.DescribeQuorumAsync()).HighWatermark, identity.HeartbeatInterval)
                 != WaitOutcome.Reached
@@ -199,7 +194,7 @@ public sealed partial class BrokerLifecycle(
                 throw new LeaderUnavailableException("The metadata did not arrive in time.");
         }
 
-        Gate.Confirm();
+        gate.Confirm();
     }
 
     private async Task OnAnswerAsync(BrokerHeartbeatResponse response)
@@ -264,7 +259,7 @@ public sealed partial class BrokerLifecycle(
     {
         _isEnded = true;
         _wakes.Close();
-        Gate.Open();
+        gate.Open();
     }
 
     private sealed class Waker(OffsetMonitor wakes) : IOffsetWaiter

@@ -80,14 +80,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         if (!IsReplica && PreferredOver(partition, target) is { } preferred)
             return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         if (!IsReplica)
-            return partition.Reading.Read(
-                target.FetchOffset,
-                target.CurrentEpoch,
-                limitBytes,
-                minOneBatch,
-                options.IsReadCommitted,
-                AlsoFromFollower
-            );
+            return ReadAsConsumer(partition, target, limitBytes, minOneBatch);
         var fetch = new ReplicaFetch(
             options.Replica,
             options.ReplicaEpoch,
@@ -104,6 +97,26 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         if (isThrottled)
             replicas.Throttles.Leader.Record(read.LengthBytes);
         return read;
+    }
+
+    /// <summary>
+    /// OFFSET_OUT_OF_RANGE makes a consumer skip records or start again. So only a leader that is sure of its role says that an offset lies
+    /// beyond the log. Any other replica may just lack the records of a new leader, and sends the consumer to look for that.
+    /// </summary>
+    private PartitionRead ReadAsConsumer(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch)
+    {
+        var read = partition.Reading.Read(
+            target.FetchOffset,
+            target.CurrentEpoch,
+            limitBytes,
+            minOneBatch,
+            options.IsReadCommitted,
+            AlsoFromFollower
+        );
+        if (read.Error != ErrorCode.OffsetOutOfRange || target.FetchOffset < partition.Log.LogStartOffset)
+            return read;
+        var mayLag = (replicas.Gate.IsInDoubt && partition.LeadsOthers) || !partition.IsLeader;
+        return mayLag ? PartitionRead.Failed(ErrorCode.NotLeaderOrFollower) : read;
     }
 
     private NodeId? PreferredOver(Partition partition, FetchTarget target) =>

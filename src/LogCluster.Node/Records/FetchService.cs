@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
@@ -134,4 +135,5 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
 /// <param name="Throttles">The limits for replicas outside the ISR (KIP-73).</param>
 /// <param name="Budget">The memory of the connections on which followers fetch, so that they do not wait for clients.</param>
 /// <param name="Nearby">Null unless consumers are sent to a replica in their rack.</param>
-public sealed record ReplicaPolicy(ReplicationQuotas Throttles, MemoryBudget Budget, RackAwareReplicas? Nearby);
+/// <param name="Gate">Knows whether another replica may have become the leader unnoticed.</param>
+public sealed record ReplicaPolicy(ReplicationQuotas Throttles, MemoryBudget Budget, RackAwareReplicas? Nearby, FencingGate Gate);

@@ -79,10 +79,26 @@ public sealed class FollowerFetchTests
             Assert.Equal(["b"], Batches.ValuesOf((await waiting).Records));
             // Well within the half second that a replica's fetch may wait: it is told what is committed at once.
             Assert.InRange(cluster.ClientTime.GetElapsedTime(started).TotalMilliseconds, 0, 250);
-            Assert.Equal(ErrorCode.OffsetOutOfRange, (await FetchAsync(cluster, other, From("", offset: 9))).ErrorCode);
+            Assert.Equal(ErrorCode.NotLeaderOrFollower, (await FetchAsync(cluster, other, From("", offset: 9))).ErrorCode);
             Assert.Equal(ErrorCode.FencedLeaderEpoch, (await FetchAsync(cluster, other, From("", epoch: 0))).ErrorCode);
             Assert.Equal(ErrorCode.UnknownLeaderEpoch, (await FetchAsync(cluster, other, From("", epoch: 9))).ErrorCode);
             Assert.Equal(ErrorCode.NotLeaderOrFollower, (await FetchAsync(cluster, other, From(""), version: 10)).ErrorCode);
+        });
+    }
+
+    [Fact]
+    public void A_leader_that_may_have_a_successor_calls_no_offset_out_of_range()
+    {
+        using var cluster = TestCluster.Combined(3, Racks);
+        cluster.Run(async () =>
+        {
+            var (leader, _) = await PrepareAsync(cluster);
+            foreach (var id in Enumerable.Range(1, 3).Where(id => id != leader))
+                cluster.Machine(id).Pause(TimeSpan.FromSeconds(10));
+            await cluster.Delay(TimeSpan.FromSeconds(7));
+            Assert.Equal(ErrorCode.NotLeaderOrFollower, (await FetchAsync(cluster, leader, From("", offset: 9))).ErrorCode);
+            Assert.Equal(["a"], Batches.ValuesOf((await FetchAsync(cluster, leader, From(""))).Records));
+            await cluster.Delay(TimeSpan.FromSeconds(10));
         });
     }
 
