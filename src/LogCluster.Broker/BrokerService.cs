@@ -148,6 +148,7 @@ internal sealed class BrokerService : IDisposable
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
     public async Task LeaveAsync()
     {
+        await _replicas.DrainAsync();
         if (_services.Metadata.Current.Brokers.Count <= 1)
             return;
         var hasController = _quorum.Raft.View().HasLeaderContact;

@@ -103,6 +103,13 @@ internal sealed partial class NodeReplicas : IDisposable
         Replication.Start(Partitions, controller, recovered: () => Array.ForEach(_parts, part => part.OnLogRecovered()));
     }
 
+    /// <inheritdoc cref="INodePart.DrainAsync"/>
+    public async Task DrainAsync()
+    {
+        foreach (var draining in Array.ConvertAll(_parts, part => part.DrainAsync()))
+            await draining;
+    }
+
     /// <summary>
     /// Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.
     /// </summary>

@@ -111,6 +111,7 @@ public static class EventIds
     public const int ShareStatesLoaded = 5012;
     public const int ShareStatesMoved = 5013;
     public const int ShareTopicMissing = 5014;
+    public const int QueueTruncated = 5015;
     public const int ExchangeStuck = 5020;
 
     // 6000: network

@@ -93,6 +93,9 @@ public sealed partial class Connection : IDisposable
     /// </summary>
     public bool IsAbandoned => _closed.Task.IsCompleted || _closing.IsCancellationRequested || _channel.HasPeerClosed;
 
+    /// <summary>True if the node has closed the connection for a trouble of its own, such as a stop or a stalled disk.</summary>
+    public bool IsDismissed { get; private set; }
+
     /// <summary>Cancelled when this side closes the connection.</summary>
     internal CancellationToken Closing => _closing.Token;
 
@@ -400,6 +403,13 @@ public sealed partial class Connection : IDisposable
                 }
             }
         }
+    }
+
+    /// <summary>Closes the connection through no fault of its peer.</summary>
+    internal void Dismiss()
+    {
+        IsDismissed = true;
+        Dispose();
     }
 
     public void Dispose()

@@ -60,7 +60,7 @@ public sealed partial class ConnectionServer(
         {
             _suspension = reason;
             foreach (var connection in reason is null ? [] : _connections.Keys.ToList())
-                connection.Dispose();
+                connection.Dismiss();
         }
     }
 
@@ -208,7 +208,7 @@ public sealed partial class ConnectionServer(
             foreach (var listener in _listeners)
                 listener.Dispose();
             foreach (var connection in _connections.Keys)
-                connection.Dispose();
+                connection.Dismiss();
             running = [.. _acceptLoops, .. _connections.Values];
         }
 

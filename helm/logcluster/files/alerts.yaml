@@ -143,7 +143,7 @@ groups:
           severity: critical
         annotations:
           summary: "Share group {{ $labels.group }} lost records before it was done with them: {{ $labels.reason }}"
-          description: "The topic of a queue needs a retention that is longer than its backlog, and no compaction."
+          description: "A queue needs a retention longer than its backlog, no compaction, and a dead-letter topic that takes its records."
           command: "logctl groups describe {{ $labels.group }}"
 
       - alert: LogClusterExchangeLate

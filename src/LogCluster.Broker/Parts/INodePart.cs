@@ -26,6 +26,9 @@ internal interface INodePart
     /// <summary>A log was created that could not be created before.</summary>
     void OnLogRecovered() { }
 
+    /// <summary>A clean stop begins, and the node still leads. Completes work that should not wait for the next start.</summary>
+    Task DrainAsync() => Task.CompletedTask;
+
     /// <summary>Ends everything that a request may wait for.</summary>
     Task AbortWaitsAsync() => Task.CompletedTask;
 

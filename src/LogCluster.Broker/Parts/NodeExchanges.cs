@@ -10,16 +10,17 @@ namespace LogCluster.Broker.Parts;
 internal sealed class NodeExchanges : INodePart, IDisposable
 {
     private readonly LeaderRouter _router;
+    private readonly InternalProducer _producer;
 
     public NodeExchanges(PartEnvironment node, ProducerIdPool producerIds)
     {
         _router = new LeaderRouter(node.Self, "exchanges", NodeQueues.RequestTimeout, node.Replication, node.Runtime);
-        var producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, node.Runtime);
+        _producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, node.Runtime);
         var services = new ExchangeServices(
             node.Runtime,
             node.Replication,
             node.Live,
-            producer,
+            _producer,
             new(node.Partitions, _router),
             node.Probe.Exchanges
         );
@@ -32,6 +33,8 @@ internal sealed class NodeExchanges : INodePart, IDisposable
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => Led.Apply(image, touched);
 
     public void OnLogRecovered() => Led.Refresh();
+
+    public Task DrainAsync() => _producer.Shippers.DrainAsync();
 
     public Task AbortWaitsAsync()
     {

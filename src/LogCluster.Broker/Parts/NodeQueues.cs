@@ -6,6 +6,7 @@ using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
@@ -27,6 +28,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
     private readonly LeaderRouter _stateRouter;
     private readonly LeaderRouter _router;
     private readonly CoordinatorLeadership _leadership;
+    private readonly QueueStarter _starter;
 
     public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds)
         : base(InternalTopic.ShareState, node.Self, node.Replication, node.Runtime.Failures)
@@ -52,6 +54,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         var queues = new SharePartitionTable(node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
         Parts = new(services, coordinator, queues);
+        _starter = new(coordinator, queues, services);
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 
@@ -59,9 +62,18 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
 
     public NodeConfig Config => _node.Config;
 
-    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _leadership.Apply(image, touched);
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _leadership.Apply(image, touched);
+        if (touched.Count > 0 && Parts.Coordinator.PartitionCount > 0)
+            _starter.Wake();
+    }
+
+    public void Start(ControllerClient controller) => _ = _node.Runtime.Loops.RunAsync("start of queues", _starter.RunAsync);
 
     public void OnLogRecovered() => _leadership.Refresh();
+
+    public Task DrainAsync() => Parts.Services.Producer.Shippers.DrainAsync();
 
     public Task AbortWaitsAsync()
     {
@@ -92,6 +104,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
 
     public void Dispose()
     {
+        _starter.Stop();
         _stateRouter.Dispose();
         _router.Dispose();
     }

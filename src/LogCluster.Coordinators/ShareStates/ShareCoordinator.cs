@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Replication;
@@ -53,6 +54,14 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
         RunAsync(key, epoch: 0, machine => machine.Summarize(key), error => (error, ShareState.None), mayWrite: false);
 
     public Task<ErrorCode> DeleteAsync(ShareKey key) => RunAsync(key, epoch: 0, machine => machine.Delete(key), error => error);
+
+    /// <summary>The queues that wait for their leaders to load them, as a list for each shard; null for one that is not ready.</summary>
+    public async Task<List<List<ShareKey>?>> FindUnloadedAsync() =>
+        await _shards
+            .Partitions.Select(shard =>
+                _shards.RunAsync<List<ShareKey>?>(shard, (machine, _) => machine.FindUnloaded(), _ => null, _timeout, mayWrite: false)
+            )
+            .InOrderAsync();
 
     private Task<T> RunAsync<T>(
         ShareKey key,

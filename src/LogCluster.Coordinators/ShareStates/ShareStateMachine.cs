@@ -92,6 +92,9 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             return ErrorCode.FencedStateEpoch;
         if (change is { StartOffset: ShareState.NoOffset, Ranges: [], Notes: null })
             return ErrorCode.None;
+        // Only a snapshot can lower the start offset. A repeated write merges like any other.
+        if (change.Notes is { Replaces: true } notes && notes.Serial > (old.Notes?.Serial ?? 0))
+            return new([ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, change, _timers.NowMs)], ErrorCode.None);
         var newest = (change.StartOffset, change.DoneCount).CompareTo((old.StartOffset, old.DoneCount)) > 0 ? change : old;
         var update = ShareStateRecords.Update(
             key,
@@ -115,6 +118,15 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
                 }
                 : ShareState.None
         );
+
+    /// <summary>The queues that have a start offset, but that the current leader of their partition has not read.</summary>
+    public List<ShareKey> FindUnloaded() =>
+        [
+            .. from entry in _states
+            let placed = context.Image.FindTopic(entry.Key.Partition.TopicId)?.Partitions.GetValueOrDefault(entry.Key.Partition.Partition)
+            where entry.Value.Summary.StartOffset >= 0 && entry.Value.Summary.LeaderEpoch < placed?.LeaderEpoch.Value
+            select entry.Key,
+        ];
 
     public Decision<ErrorCode> Delete(ShareKey key) =>
         new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
@@ -9,12 +10,12 @@ namespace LogCluster.KafkaApi.Queues;
 /// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
 public static class ShareStateApis
 {
-    public static IReadOnlyList<IApiHandler> Of(IShareStates states) =>
+    public static IReadOnlyList<IApiHandler> Of(IShareStates states, SharePartitionTable queues) =>
         [
             new InitializeShareGroupStateHandler(states),
             new ReadShareGroupStateHandler(states),
             new WriteShareGroupStateHandler(states),
-            new ReadShareGroupStateSummaryHandler(states),
+            new ReadShareGroupStateSummaryHandler(states, queues),
             new DeleteShareGroupStateHandler(states),
         ];
 }
@@ -144,10 +145,22 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
     }
 }
 
-/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator.</summary>
-public sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
+/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator. See also <see cref="QueueStarter"/>.</summary>
+public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, SharePartitionTable queues)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
+    protected override async ValueTask<ReadShareGroupStateSummaryResponse?> HandleAsync(
+        ReadShareGroupStateSummaryRequest request,
+        RequestContext context
+    )
+    {
+        if (!request.LoadsQueues)
+            return await base.HandleAsync(request, context);
+        foreach (var topic in request.Topics)
+            topic.Partitions.ForEach(data => queues.Load(new(request.GroupId, new(topic.TopicId, data.Partition))));
+        return new();
+    }
+
     protected override async Task<ReadShareGroupStateSummaryResponse> RespondAsync(
         ReadShareGroupStateSummaryRequest request,
         IShareStates target

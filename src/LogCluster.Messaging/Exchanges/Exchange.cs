@@ -82,7 +82,7 @@ internal sealed class Exchange
         }
 
         // A backlog waits in its source, not in the outboxes.
-        var isAllInFlight = _outboxes.Busy.TrueForAll(outbox => outbox.Stored.Count == outbox.Stored.InFlight?.Count);
+        var isAllInFlight = _outboxes.Busy.TrueForAll(outbox => outbox.IsSiding || outbox.Stored.Count == outbox.Stored.InFlight?.Count);
         if (_source is not null && State.Unroutable == 0 && isAllInFlight)
             _context.MustCommit |= _source.Advance();
         var hasStepped = _steps.RunAll();
@@ -155,9 +155,7 @@ internal sealed class Exchange
             LateMs = Math.Max(0, _context.NowMs - oldestMs),
             WaitReasons =
             [
-                .. outboxes
-                    .Where(outbox => outbox.WaitReason is not null)
-                    .Select(outbox => $"target {outbox.Stored.Topic} {outbox.WaitReason}"),
+                .. outboxes.Where(outbox => outbox.WaitReason is not null).Select(outbox => $"target {outbox.Topic} {outbox.WaitReason}"),
             ],
         };
         if (_source?.WaitReason is { } reason)
@@ -167,7 +165,7 @@ internal sealed class Exchange
         if (State.Abandoned > 0)
             report.WaitReasons.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
         var due = outboxes
-            .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Stored.Topic}", message.DueMs))
+            .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Topic}", message.DueMs))
             .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));
         var listed =
             id.Length > 0

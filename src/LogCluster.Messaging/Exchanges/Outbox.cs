@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Rules;
@@ -11,10 +12,17 @@ namespace LogCluster.Messaging.Exchanges;
 /// <summary>
 /// The due messages for one target topic, in order, as the source of a <see cref="Shipper"/>. That runs as long as the outbox has messages.
 /// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
+/// <para>
+/// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
+/// refused one waits in a second outbox for the same topic, its siding.
+/// </para>
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
     : IShipmentSource
 {
+    /// <summary>Ends the stored name of a siding. No topic has this character.</summary>
+    private const char SidingMark = '#';
+
     /// <summary>The messages, under the key (serial, 0).</summary>
     private readonly SortedTree _queue = exchange.Store.Tree($">{stored.Topic}");
     private Shipper? _shipper;
@@ -25,13 +33,21 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private long _targetImageOffset = -1;
     private int _shipmentCount;
 
+    /// <summary>The first message, if the target has just refused it alone, although its settings here allow it.</summary>
+    private (OutgoingRecord Record, string Reason)? _refused;
+
+    /// <summary>The first message in the form for <see cref="_target"/>, so one that waits is compressed only once.</summary>
+    private Delivery? _first;
+
     public ExchangeState.Outbox Stored => stored;
 
     public IEnumerable<ExchangeMessage> Messages => _queue.All().Select(entry => ExchangeMessages.Decode(entry.Value));
 
     public bool IsClosed => all.Steps.IsClosed;
 
-    public string Topic => stored.Topic;
+    public string Topic => stored.Topic.TrimEnd(SidingMark);
+
+    public bool IsSiding => stored.Topic.EndsWith(SidingMark);
 
     public bool IsEmpty => stored.Count == 0;
 
@@ -61,7 +77,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         if (stored.InFlight is not { } shipment)
             return null;
-        _deliveries = [.. Deliveries.Take(shipment.Count)];
+        FindTarget(services.Image);
+        _deliveries = [.. Deliveries.Take(shipment.Count).Select(Fit)];
         var records = _deliveries.ToLookup(PartitionOf, delivery => delivery.Record);
         return new(
             shipment.TopicId,
@@ -74,31 +91,33 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// Takes the first messages that the target treats alike. If it accepts them, they are the next shipment. If it would refuse them, they
     /// become dead letters without an attempt, so they take no others with them. Without a dead-letter topic the whole outbox waits.
     /// </summary>
-    public Shipment? Plan()
+    public Shipment? Plan(int recordsMax)
     {
         var image = services.Image;
-        if (_targetImageOffset != image.NextOffset)
-            _target = DeliveryTarget.Find(Topic, image, services.Config);
-        _targetImageOffset = image.NextOffset;
-        var refusal = RefusalOf(Deliveries.First());
-        WaitReason = all.CanDeadLetter(Topic) ? null : refusal;
+        FindTarget(image);
+        var first = _first ??= Fit(Deliveries.First());
+        var hasOtherPlace = all.CanDeadLetter(Topic) || (_target is not null && !IsSiding && IsDeadLetter(first.Message));
+        // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
+        var refusal = first.Refusal
+            ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
+        WaitReason = hasOtherPlace ? null : refusal ?? _refused?.Reason;
         // Many outboxes may make dead letters in one turn. Those that find it full go on in the next one.
-        if (WaitReason is not null || (refusal is not null && exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
+        if (refusal is not null && (!hasOtherPlace || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
             return null;
 
-        _deliveries = [];
-        var room = Math.Min(ShipmentBytesMax, _target?.BatchBytesMax ?? int.MaxValue);
-        foreach (var delivery in Deliveries)
+        _deliveries = [first];
+        var room = Math.Min(ShipmentBytesMax, _target?.BatchBytesMax ?? int.MaxValue) - first.Record.SizeBytesMax;
+        foreach (var delivery in Deliveries.Take(recordsMax).Skip(1).TakeWhile(next => next.Record.SizeBytesMax <= room).Select(Fit))
         {
             room -= delivery.Record.SizeBytesMax;
-            if (_deliveries.Count > 0 && (room < 0 || RefusalOf(delivery) != refusal))
+            if (room < 0 || delivery.Refusal != refusal)
                 break;
             _deliveries.Add(delivery);
         }
 
         if (refusal is not null)
         {
-            DeadLetter(_deliveries, refusal);
+            _deliveries.ForEach(delivery => SetAside(delivery.Message, refusal));
             RemoveDeliveries();
             return null;
         }
@@ -133,21 +152,46 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public void OnError(OutgoingBatch batch, ErrorCode error) => WaitReason = $"answers {error} for partition {batch.Partition}";
 
-    public bool TryTakeBack(OutgoingBatch batch)
+    public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {
-        if (!all.CanDeadLetter(Topic))
-            return false;
-        DeadLetter(_deliveries.Where(delivery => PartitionOf(delivery) == batch.Partition), WaitReason!);
-        return true;
+        var kept =
+            refused.Count == 0 ? [] : _deliveries.FindAll(delivery => refused.Any(batch => batch.Partition == PartitionOf(delivery)));
+        var reason = WaitReason;
+        if (kept.Count < _deliveries.Count)
+        {
+            exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
+            RemoveDeliveries();
+            // Their old keys put them before all later messages.
+            kept.ForEach(delivery => _queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));
+            stored.Count += kept.Count;
+        }
+        else
+        {
+            Store(null);
+        }
+
+        _refused = kept is [var alone] ? (alone.Record, reason!) : null;
+        WaitReason = all.CanDeadLetter(Topic) ? null : _refused?.Reason;
     }
 
-    public void Complete()
+    private void FindTarget(MetadataImage image)
     {
-        exchange.OnDelivered(_deliveries.Count, _deliveries[0].Message.DueMs);
-        RemoveDeliveries();
+        if (_targetImageOffset == image.NextOffset)
+            return;
+        _targetImageOffset = image.NextOffset;
+        _target = DeliveryTarget.Find(Topic, image, services.Config);
+        _first = null;
     }
 
-    private string? RefusalOf(Delivery delivery) => _target is null ? "does not exist" : _target.RefusalOf(delivery.Record);
+    private Delivery Fit(Delivery delivery)
+    {
+        var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, "does not exist");
+        return delivery with { Record = record, Refusal = refusal };
+    }
+
+    private bool IsDeadLetter(ExchangeMessage message) =>
+        Topic == exchange.Instructions.Settings.DeadLetterTopic && message.Find(QueueHeaders.DeadTopic) is not null;
 
     /// <summary>Depends only on the stored shipment, so that a new leader makes the same batches.</summary>
     private int PartitionOf(Delivery delivery) =>
@@ -155,10 +199,10 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
         : stored.InFlight!.KeylessPartition;
 
-    private void DeadLetter(IEnumerable<Delivery> deliveries, string refusal)
+    private void SetAside(ExchangeMessage message, string refusal)
     {
-        foreach (var delivery in deliveries)
-            _ = all.TryDeadLetter(delivery.Message, Topic, $"its target {refusal}");
+        if (!all.TryDeadLetter(message, Topic, $"its target {refusal}"))
+            all.Add(message, Topic + SidingMark);
     }
 
     private void RemoveDeliveries()
@@ -169,6 +213,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         stored.Count -= _deliveries.Count;
         stored.InFlight = null;
         _deliveries = [];
+        _first = null;
+        _refused = null;
         WaitReason = null;
     }
 
@@ -182,5 +228,5 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     }
 
     /// <summary>A message of the outbox, with the record that its target gets.</summary>
-    private sealed record Delivery(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record);
+    private sealed record Delivery(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record, string? Refusal = null);
 }

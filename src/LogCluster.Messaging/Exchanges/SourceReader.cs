@@ -42,13 +42,13 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
             State.SourceId = services.Image.FindTopic(_source.Topic)?.Id ?? default;
         if (LeftCount > 0 && _fetched is null && !_isFetching)
             steps.Watch(FetchAsync(State.SourceId, State.SourcePosition));
-        return State.SourcePosition > position;
+        return State.SourcePosition != position;
     }
 
     private async Task FetchAsync(Uuid topicId, long offset)
     {
         _isFetching = true;
-        var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, ExchangeContext.TurnBytes);
+        var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, new(State.SourceEpoch), ExchangeContext.TurnBytes);
         if (fetched.Bytes is null or [])
             await Task.Delay(RetryPause, services.Time);
         steps.Post(() =>
@@ -61,6 +61,12 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     /// <summary>Routes the fetched records from the current position on. False if the turn is full first.</summary>
     private bool TryRouteAll(FetchedBatches fetched)
     {
+        if (fetched.Diverging is { } common)
+        {
+            State.SourcePosition = Math.Max(common.Offset, _range.From);
+            State.SourceEpoch = common.Offset > _range.From ? common.Epoch.Value : LeaderEpoch.None.Value;
+        }
+
         var deleted = Math.Clamp(
             fetched.LogStartOffset - State.SourcePosition,
             0,
@@ -68,6 +74,8 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         );
         State.SourceLost += deleted;
         State.SourcePosition += deleted;
+        if (deleted > 0)
+            State.SourceEpoch = LeaderEpoch.None.Value;
         WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : $"source {_source} answers {fetched.Error}";
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
@@ -79,6 +87,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
             if (!isDone)
                 return false;
             State.SourcePosition = Math.Clamp(batch.Header.NextOffset, State.SourcePosition, _range.To);
+            State.SourceEpoch = batch.Header.LeaderEpoch.Value;
         }
 
         return true;
@@ -99,6 +108,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
             message.DueMs = exchange.NowMs;
             dispatcher.Route(message);
             State.SourcePosition = message.Offset + 1;
+            State.SourceEpoch = batch.Header.LeaderEpoch.Value;
             State.SourceCopied++;
         }
 

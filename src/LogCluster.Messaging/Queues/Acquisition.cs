@@ -19,6 +19,15 @@ public sealed class Acquisition(string memberId, long endMs)
 
     public bool IsLastAttempt { get; set; }
 
+    /// <summary>A former leader granted the lock. Its member may fetch the records again, because clients drop their verdicts.</summary>
+    public bool IsInherited { get; set; }
+
+    /// <summary>The member had these records from a former leader, so it may work on them even if this response fails.</summary>
+    public bool RepeatsInherited { get; set; }
+
+    /// <summary>The broker may have kept the member from acknowledging in time, so the end of the lock uses no attempt.</summary>
+    public bool IsExcused { get; set; }
+
     /// <summary>The acquired offsets, as a response lists them.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Ranges { get; } = [];
 

@@ -11,17 +11,22 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
-/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them, they wait.
+/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, they
+/// wait. A single record that it does not take becomes a pointer, and counts as lost.
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
     private const string EnableKey = "errors.deadletterqueue.group.enable";
     private const int ShipmentBytesMax = 1 << 20;
+    private const sbyte NoLoss = -1;
 
     private static int LettersPerShipmentMax => Knob.Of(1_000);
 
     /// <summary>The dead letters of the current shipment.</summary>
     private List<QueueNotes.DeadLetter> _letters = [];
+
+    /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
+    private (long Offset, OutgoingRecord Record)? _refused;
 
     public bool IsClosed => queue.IsClosed;
 
@@ -60,13 +65,14 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             return null;
         _letters = stored.DeadLetters;
         var name = services.Image.FindTopic(stored.TopicId)?.Name;
-        var records = Compose(_letters, FindTarget(name ?? "")?.BatchBytesMax ?? 0);
+        // The stored letters keep their losses, because the first attempt may have arrived.
+        var records = Compose(_letters, FindTarget(name ?? ""), isRepeat: true).Select(letter => letter.Record);
         return new(stored.TopicId, [new(stored.Partition, [.. records], stored.ProducerId, stored.Sequence)]);
     }
 
-    public Shipment? Plan()
+    public Shipment? Plan(int recordsMax)
     {
-        var letters = queue.NextDeadLetters(LettersPerShipmentMax);
+        var letters = queue.NextDeadLetters(Math.Min(recordsMax, LettersPerShipmentMax));
         var name = Topic;
         if (name.Length == 0)
         {
@@ -81,11 +87,12 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         }
         var records = new List<OutgoingRecord>();
         var room = Math.Min(target!.BatchBytesMax, ShipmentBytesMax);
-        foreach (var record in Compose(letters, target.BatchBytesMax))
+        foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
         {
             room -= record.SizeBytesMax;
             if (room < 0 && records.Count > 0)
                 break;
+            letters[records.Count].BodyLoss = (sbyte?)loss ?? NoLoss;
             records.Add(record);
         }
         _letters = letters[..records.Count];
@@ -108,18 +115,19 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     public void OnError(OutgoingBatch batch, ErrorCode error)
     {
-        if (!error.IsRetriable())
+        if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
             Wait($"its dead-letter topic {Topic} refuses records with {error}");
     }
 
-    /// <summary>The records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
-    public bool TryTakeBack(OutgoingBatch batch)
+    /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
+    public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {
-        _letters = [];
-        return true;
+        _refused = refused is [{ Records: [var alone] }] ? (_letters[0].Offset, alone) : null;
+        var arrived = refused.Count == 0 ? _letters : [];
+        foreach (var (loss, count) in arrived.Where(letter => letter.BodyLoss != NoLoss).CountBy(letter => (LossReason)letter.BodyLoss))
+            queue.Group.OnLost(loss, count);
+        Archive(arrived, haveDeadLetters: true);
     }
-
-    public void Complete() => Archive(_letters, haveDeadLetters: true);
 
     private void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters)
     {
@@ -171,20 +179,40 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             );
     }
 
-    /// <summary>One record for each letter. It only points to its origin if that is gone, too large, or not to be copied.</summary>
-    private IEnumerable<OutgoingRecord> Compose(List<QueueNotes.DeadLetter> letters, int bytesMax)
+    /// <summary>One record for each letter. It only points to its origin if that is gone, refused, or not to be copied.</summary>
+    /// <param name="isRepeat">Stored letters stay copies or pointers. If the topic refuses them now, a new plan decides.</param>
+    private IEnumerable<(OutgoingRecord Record, LossReason? Loss)> Compose(
+        List<QueueNotes.DeadLetter> letters,
+        DeliveryTarget? target,
+        bool isRepeat
+    )
     {
-        var copies = queue.Group.Settings.CopiesRecords
-            ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), bytesMax)
+        var wantsCopies = queue.Group.Settings.CopiesRecords;
+        var copies = wantsCopies
+            ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax)
             : new OutgoingRecord?[letters.Count];
         foreach (var (letter, copy) in letters.Zip(copies))
         {
-            var pointer = new OutgoingRecord(null, null, HeadersOf(letter));
-            var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
-            var whole = (copy ?? pointer) with { Headers = [.. own, .. pointer.Headers] };
-            yield return whole.SizeBytesMax <= bytesMax ? whole : pointer;
+            var (record, refusal) = Compose(letter, letter.BodyLoss == NoLoss ? copy : null, target);
+            var isRefused =
+                refusal is not null || (_refused is { } last && last.Offset == letter.Offset && last.Record.IsFittedLike(record));
+            if (wantsCopies && copy is null)
+                yield return (record, letter.Offset < queue.Source.Log.LogStartOffset ? LossReason.Retention : LossReason.Compaction);
+            else if (wantsCopies && isRefused && !isRepeat)
+                yield return (Compose(letter, copy: null, target).Record, LossReason.CopyRefused);
+            else
+                yield return (record, null);
         }
     }
+
+    private (OutgoingRecord Record, string? Refusal) Compose(QueueNotes.DeadLetter letter, OutgoingRecord? copy, DeliveryTarget? target)
+    {
+        var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
+        var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. HeadersOf(letter)]);
+        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping) ?? (record, null);
+    }
+
+    private int EpochOf(QueueNotes.DeadLetter letter) => queue.Source.Log.LeaderEpochs.EpochAt(letter.Offset).Value;
 
     private RecordHeader[] HeadersOf(QueueNotes.DeadLetter letter)
     {
@@ -203,8 +231,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             Of("group", queue.Key.GroupId),
             Of("delivery.count", $"{letter.DeliveryCount}"),
             Of("message", message),
-            // Our own. A redrive must not take a record from a later topic of the same name.
+            // Our own. A redrive must not take a record from a later topic of the same name, nor one that follows a truncation.
             Of("topic.id", $"{queue.Source.TopicId}"),
+            Of("leader.epoch", $"{EpochOf(letter)}"),
         ];
 
         static RecordHeader Of(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);

@@ -7,16 +7,19 @@ namespace LogCluster.Messaging.Queues;
 /// <summary>
 /// The pure core of a share partition (KIP-932): it decides which member gets which record, and when a record is given up. It holds the
 /// open records between the start offset and the next offset to read from the log. Records that are done take no room, so one that waits
-/// does not hold up the others. It collects each change that must survive a fail-over; locks and timers do not. Not thread-safe.
+/// does not hold up the others. It collects each change that must survive a fail-over; timers do not. An attempt counts only
+/// when the member fails it, never when the broker does. Not thread-safe.
 /// <code>
 /// from        to          when
 /// Blocked     Available   no earlier record of its key is open; at once where keys are not ordered
-/// Blocked     BackingOff  a former leader has delivered it, so its lock or back-off may still run
+/// Blocked     BackingOff  a former leader has delivered it, so its back-off may still run
+/// Blocked     Acquired    keys are ordered, and a member holds it under a lock of a former leader
 /// Blocked     Archiving   a former leader has given it up
-/// Available   Acquired    a member fetches it, which uses an attempt
+/// Available   Acquired    a member fetches it, which begins an attempt
 /// Available   Archiving   it has expired, or has no attempt left
 /// Available   Done        retention has deleted it
-/// Acquired    Acquired    the member renews its lock
+/// Acquired    Acquired    the member renews its lock, or fetches it again from a new leader
+/// Acquired    Available   the broker has spoiled the attempt, and gives it back
 /// Acquired    Done        the member accepts it, or reports a gap
 /// Acquired    BackingOff  the member releases it, or the lock ends; without a back-off it is Available at once
 /// Acquired    Archiving   the member rejects it, or its last attempt ends
@@ -27,7 +30,7 @@ namespace LogCluster.Messaging.Queues;
 public sealed class DeliveryWindow
 {
     /// <summary>Keeps a snapshot of the state below a megabyte, which Kafka's coordinators can write too.</summary>
-    private static int OpenRecordsMax => Knob.Of(20_000, min: 16);
+    internal static int OpenRecordsMax => Knob.Of(20_000, min: 16);
 
     private readonly QueueRules _rules;
     private readonly IQueueObserver _observer;
@@ -43,6 +46,9 @@ public sealed class DeliveryWindow
 
     /// <summary>The states that a former leader has stored for records from <see cref="EndOffset"/> on.</summary>
     private readonly StateRanges _ahead = new();
+
+    /// <summary>The members that hold records of <see cref="_ahead"/>, by offset. Empty unless keys are ordered.</summary>
+    private readonly Dictionary<long, string> _holdersAhead;
     private readonly List<StateRange> _changes = [];
     private long _nowMs;
     private long _wallMs;
@@ -54,6 +60,7 @@ public sealed class DeliveryWindow
         _observer = observer;
         Settings = settings;
         DeadCount = stored.Notes?.Dead ?? 0;
+        _holdersAhead = settings.Scan.OrdersByKey && rules.StoresDeliveries ? StoredLocks.HoldersOf(stored) : [];
         foreach (var range in stored.Ranges)
             _ahead.Merge(range);
         MoveEnd(stored.StartOffset);
@@ -66,6 +73,9 @@ public sealed class DeliveryWindow
 
     /// <summary>The next offset to read from the log.</summary>
     public long EndOffset { get; private set; }
+
+    /// <summary>No record from this offset on has a state.</summary>
+    public long KnownEndOffset => _ahead.All is [.., var last] ? last.Last + 1 : EndOffset;
 
     public OpenRecord? Oldest => _open.First?.Value;
 
@@ -110,6 +120,26 @@ public sealed class DeliveryWindow
         return merged.All;
     }
 
+    /// <summary>The locks that the next leader must respect; null if there are some that a queue without order does not list.</summary>
+    public List<QueueNotes.StoredLock>? ListLocks()
+    {
+        if (!Settings.Scan.OrdersByKey)
+            return AcquiredCount == 0 ? [] : null;
+        var holders =
+            from held in _locks
+            from record in held.Held
+            where record.KeyHash is not null
+            select KeyValuePair.Create(record.Offset, held.MemberId);
+        return StoredLocks.From(holders.Concat(_holdersAhead.Where(held => held.Key >= EndOffset && held.Key < KnownEndOffset)));
+    }
+
+    /// <summary>Lets the current locks of a member, or with null of all members, end without using an attempt.</summary>
+    public void Excuse(string? memberId)
+    {
+        foreach (var held in _locks)
+            held.IsExcused |= memberId is null || held.MemberId == memberId;
+    }
+
     /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
     /// <param name="nowMs">On a monotonic clock.</param>
     public void Advance(long nowMs, long wallMs, long logStartOffset)
@@ -134,6 +164,7 @@ public sealed class DeliveryWindow
         var stored = _ahead.All is [var range, ..] && range.First == record.Offset ? range : default;
         _byOffset.Add(record.Offset, _open.AddLast(record));
         record.DeliveryCount = stored.DeliveryCount;
+        _holdersAhead.Remove(record.Offset, out var holder);
         MoveEnd(record.Offset + 1);
         if (stored.State == DeliveryState.Archiving)
         {
@@ -153,9 +184,17 @@ public sealed class DeliveryWindow
             if (earlier is not null)
                 return;
         }
-        // A member may still work on it under a lock of the last leader.
-        var waitMs = Math.Max(Settings.BackoffAfter(record.DeliveryCount), Settings.Scan.OrdersByKey ? Settings.LockMs : 0);
-        Offer(record, record.DeliveryCount == 0 ? 0 : _rules.WaitAfterLoadingMs(waitMs));
+        if (holder is not null && record.KeyHash is not null)
+            Inherit(record, holder);
+        else
+            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+    }
+
+    private void Inherit(OpenRecord record, string memberId)
+    {
+        var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
+        record.DeliveryCount++;
+        Lock(record, held ?? new(memberId, _nowMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
     }
 
     /// <summary>Archives the offsets from <see cref="EndOffset"/> to below this one, which have no record to deliver.</summary>
@@ -174,15 +213,18 @@ public sealed class DeliveryWindow
         }
     }
 
-    /// <summary>Locks the available records with the lowest offsets; null if there is none. The first batch may exceed the bytes.</summary>
+    /// <summary>
+    /// Locks the available records with the lowest offsets; null if there is none. The first batch may exceed the bytes. A member that
+    /// holds records of a former leader gets only those.
+    /// </summary>
     public Acquisition? Acquire(string memberId, AcquireLimits limits)
     {
         var taken = NewLock(memberId);
-        while (AcquiredCount < Settings.LocksMax && NextAvailable() is { } record)
+        foreach (var record in InheritedBy(memberId) is [_, ..] inherited ? inherited : Candidates())
         {
             var last = taken.Records.Count > 0 ? taken.Records[^1] : null;
             var addedBytes = record.Batch.BaseOffset == last?.Batch.BaseOffset ? 0 : record.Batch.SizeBytes;
-            var count = (short)(record.DeliveryCount + (record.IsUnsent ? 0 : 1));
+            var count = (short)(record.DeliveryCount + (record.Holder is null ? 1 : 0));
             var fits =
                 addedBytes == 0
                     ? (limits.CompletesBatch && !Settings.Scan.OrdersByKey) || taken.HeldCount < limits.Records
@@ -192,25 +234,49 @@ public sealed class DeliveryWindow
             if (last is null ? isLast && limits.HasOthers : !fits || isLast || taken.IsLastAttempt)
                 break;
             taken.IsLastAttempt = isLast;
-            _available.Dequeue();
+            taken.RepeatsInherited = record.Holder is not null;
+            if (record.Holder is null)
+                _available.Dequeue();
+            else
+                Unlock(record);
             record.DeliveryCount = count;
-            record.IsUnsent = false;
             taken.SizeBytes += addedBytes;
             Lock(record, taken);
-            if (_rules.StoresDeliveries)
-                RecordChange(record, DeliveryState.Available);
         }
         return taken.HeldCount > 0 ? taken : null;
+    }
+
+    private List<OpenRecord>? InheritedBy(string memberId) =>
+        _locks
+            .Find(held => held.IsInherited && held.MemberId == memberId)
+            ?.Held.Where(record => record.Offset >= _logStartOffset && !IsExpired(record))
+            .ToList();
+
+    /// <summary>The caller takes each record out of the available ones before it asks for the next.</summary>
+    private IEnumerable<OpenRecord> Candidates()
+    {
+        while (AcquiredCount < Settings.LocksMax && NextAvailable() is { } record)
+            yield return record;
     }
 
     /// <summary>Takes back records that never left the broker. They keep their attempt.</summary>
     public void Undo(Acquisition acquisition)
     {
+        if (acquisition.RepeatsInherited)
+            acquisition.IsInherited = true;
+        else
+            Refund(acquisition);
+    }
+
+    private void Refund(Acquisition acquisition)
+    {
         foreach (var record in acquisition.Held)
         {
             Unlock(record);
-            record.IsUnsent = true;
-            Offer(record, afterMs: 0);
+            record.DeliveryCount--;
+            Invariant.Check(record.DeliveryCount >= 0);
+            // Without a known member, the record may have been in a back-off instead.
+            Offer(record, acquisition.MemberId == StoredLocks.UnknownMember ? Settings.BackoffAfter(record.DeliveryCount) : 0);
         }
     }
 
@@ -306,8 +372,7 @@ public sealed class DeliveryWindow
         return null;
     }
 
-    private bool HasAttemptsLeft(OpenRecord record) =>
-        record.IsUnsent || _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+    private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
 
     private bool IsExpired(OpenRecord record) => record.ExpiresAtMs <= _wallMs;
 
@@ -320,6 +385,10 @@ public sealed class DeliveryWindow
         acquisition.Add(record);
         record.MoveTo(RecordState.Acquired);
         AcquiredCount++;
+        if (_rules.StoresDeliveries)
+            RecordChange(
+                new(record.Offset, record.Offset, DeliveryState.Available, (short)_rules.StoredCountWhileHeld(record.DeliveryCount))
+            );
     }
 
     private void Unlock(OpenRecord record)
@@ -334,6 +403,11 @@ public sealed class DeliveryWindow
 
     private void Release(Acquisition acquisition)
     {
+        if (acquisition.IsInherited || (acquisition.IsExcused && _rules.ExcusesLocks))
+        {
+            Refund(acquisition);
+            return;
+        }
         foreach (var record in acquisition.Held)
         {
             Unlock(record);

@@ -18,10 +18,8 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
     /// <summary>When the record's time to live ends, on the wall clock.</summary>
     public long ExpiresAtMs { get; init; } = long.MaxValue;
 
+    /// <summary>The attempts that have failed, and the running one while it is acquired.</summary>
     public short DeliveryCount { get; set; }
-
-    /// <summary>True if the record's last delivery was counted but never left the broker, so the next one has the same number.</summary>
-    public bool IsUnsent { get; set; }
 
     /// <summary>The lock on it, while it is acquired.</summary>
     public Acquisition? Holder { get; set; }
@@ -39,6 +37,8 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
             (State, next)
                 is
                     (RecordState.Blocked or RecordState.Acquired, RecordState.Available or RecordState.BackingOff or RecordState.Archiving)
+                    or
+                    (RecordState.Blocked, RecordState.Acquired)
                     or
                     (RecordState.BackingOff, RecordState.Available)
                     or
@@ -83,12 +83,15 @@ public enum DeathReason : sbyte
     Expired,
 }
 
-/// <summary>How a record left the log before its group was done with it.</summary>
+/// <summary>How a group lost a record before it was done with it. The numbers are stored.</summary>
 public enum LossReason
 {
     Retention,
     Compaction,
     Truncation,
+
+    /// <summary>The dead-letter topic takes no copy of it, so its dead letter only points to it.</summary>
+    CopyRefused,
 }
 
 /// <summary>Learns how records end, for metrics and the log. Called under the lock of a share partition.</summary>

@@ -49,6 +49,15 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
 
     public void OnStuck(TopicPartition partition, string reason) => LogQueueStuck(_logger, Excerpt.Of(id), partition, reason);
 
+    public void OnTruncated(TopicPartition partition, long offset) => LogQueueTruncated(_logger, partition, offset, Excerpt.Of(id));
+
+    [LoggerMessage(
+        EventId = EventIds.QueueTruncated,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} has lost its records from offset {Offset} on, so share group {Group} goes back there"
+    )]
+    private static partial void LogQueueTruncated(ILogger logger, TopicPartition partition, long offset, string group);
+
     [LoggerMessage(
         EventId = EventIds.QueueRecordsLost,
         Level = LogLevel.Warning,

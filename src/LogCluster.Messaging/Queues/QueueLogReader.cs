@@ -30,7 +30,8 @@ public sealed class QueueLogReader(Partition partition)
     }
 
     /// <summary>Admits the next batches to the window. Returns the errors of a consumer's read.</summary>
-    public ErrorCode Scan(DeliveryWindow window)
+    /// <param name="readsAhead">False stops at the first batch that a member could get, which saves memory.</param>
+    public ErrorCode Scan(DeliveryWindow window, bool readsAhead)
     {
         var read = partition.Reading.Read(
             window.EndOffset,
@@ -48,7 +49,7 @@ public sealed class QueueLogReader(Partition partition)
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             var header = batch.Header;
-            if (window.IsFull)
+            if (window.IsFull || (!readsAhead && window is { AvailableCount: > 0, HasStoredAhead: false }))
                 break;
             if (!batch.IsCrcValid())
             {
@@ -175,7 +176,7 @@ public sealed class QueueLogReader(Partition partition)
     }
 
     /// <summary>Copies the records at ascending offsets, a batch at a time; null for each that the log no longer has.</summary>
-    /// <param name="bytesMax">A larger record is null, too.</param>
+    /// <param name="bytesMax">It holds about so many bytes of copies at a time, or one record.</param>
     public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax)
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
@@ -208,9 +209,8 @@ public sealed class QueueLogReader(Partition partition)
             var record = records.Current;
             if (record.Offset < offset || !wanted.Contains(record.Offset))
                 continue;
-            var fits = record.BodySizeBytes <= bytesMax;
-            copies[record.Offset] = fits ? OutgoingRecord.CopyOf(record) : null;
-            room -= fits ? record.BodySizeBytes : 0;
+            copies[record.Offset] = OutgoingRecord.CopyOf(record);
+            room -= record.BodySizeBytes;
             if (room < 0)
                 break;
         }

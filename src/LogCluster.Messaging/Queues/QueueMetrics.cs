@@ -24,7 +24,7 @@ public sealed class QueueMetrics
         _lost = meter.CreateCounter<long>(
             "logcluster.queue.lost",
             null,
-            "Records that left the log before a share group was done with them, by reason."
+            "Records that left the log before a share group was done with them, or whose dead letters lack their copy, by reason."
         );
         meter.CreateObservableGauge(
             "logcluster.queue.records",

@@ -19,8 +19,17 @@ public class QueueRules
     /// <summary>The next leader must not skip a record that is still open.</summary>
     public virtual long StartOffset(long? firstOpen, long endOffset) => firstOpen ?? endOffset;
 
-    /// <summary>A delivery is stored before the member gets it, so a fail-over grants no further attempt.</summary>
+    /// <summary>A delivery is stored before the member gets it, so the next leader knows which keys are in work.</summary>
     public virtual bool StoresDeliveries => true;
+
+    /// <summary>The stored count lacks the running attempt, so a fail-over uses none.</summary>
+    public virtual int StoredCountWhileHeld(int deliveryCount) => deliveryCount - 1;
+
+    /// <summary>A lock that ends because of the broker uses no attempt.</summary>
+    public virtual bool ExcusesLocks => true;
+
+    /// <summary>After a truncation new records get old offsets, which must not count as done.</summary>
+    public virtual bool FollowsTruncation => true;
 
     public virtual bool Stores(DeliveryState state) => true;
 

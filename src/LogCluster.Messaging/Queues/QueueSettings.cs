@@ -9,6 +9,9 @@ public sealed record QueueSettings
 {
     public int LockMs { get; init; } = 30_000;
 
+    /// <summary>A broker that holds up a member for longer has spoiled its attempt.</summary>
+    public int StallMs => Math.Clamp(LockMs / 8, 1, 1_000);
+
     /// <summary>The records of one partition that may be acquired at a time.</summary>
     public int LocksMax { get; init; } = 2_000;
 
@@ -34,7 +37,7 @@ public sealed record QueueSettings
 
     /// <summary>The pause after so many deliveries. It doubles each time.</summary>
     public long BackoffAfter(int deliveryCount) =>
-        (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
+        deliveryCount == 0 ? 0 : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
 
     public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image)
     {

@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -13,7 +14,12 @@ namespace LogCluster.Messaging.Queues;
 /// the loop    takes the changes of all members from the window, and writes them to the share coordinator, one write at a time
 /// </code>
 /// So no member learns of a change that a new leader would not know. The coordinator fences the writes of a former leader. A share
-/// partition that is closed or fenced is never repaired: the next fetch loads a new one. Thread-safe.
+/// partition that is closed or fenced is never repaired: the table loads a new one. Thread-safe.
+/// <para>
+/// The loop also times the broker. If it comes late, because the process stood still or a write hung, then members could not acknowledge
+/// either, and their locks are excused.
+/// </para>
+/// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
 public sealed class SharePartition(QueueGroup group, Partition partition, QueueServices services)
 {
@@ -29,21 +35,44 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(5);
 
+    /// <summary>Guards the window and all mutable fields.</summary>
     private readonly Lock _lock = new();
+
+    /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
     private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
+
+    /// <summary>The zero of <see cref="NowMs"/>, on the monotonic clock.</summary>
     private readonly long _createdAt = services.Time.GetTimestamp();
+
+    /// <summary>Advances when the loop should look for changes.</summary>
     private readonly OffsetMonitor _wakes = new(services.Time);
 
     /// <summary>The number of completed writes.</summary>
     private readonly OffsetMonitor _stored = new(services.Time);
+
+    /// <summary>Null until the state is loaded.</summary>
     private DeliveryWindow? _window;
 
     /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
     private ShareState _written = ShareState.None;
+
+    /// <summary>The number of writes that have begun: that of the completed ones, or one more.</summary>
     private long _writeCount;
+
+    /// <summary>When the loop writes even without a change, to learn whether it is fenced.</summary>
     private long _verifyAtMs;
+
+    /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
+    private long _loopDueMs;
+
+    /// <summary>True until the first write, which stores the start offset and the counts of this leader.</summary>
     private bool _mustWrite = true;
+
+    /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
     private bool _hasWaitingFetches;
+
+    /// <summary>A member has fetched from this leader, so it pays to read ahead.</summary>
+    private bool _wasFetched;
 
     public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
 
@@ -67,6 +96,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     public bool IsClosed => _stored.IsClosed || !partition.Producing.CanAppendAs(_epoch);
 
+    /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
+    public bool NeedsSuccessor { get; private set; } = true;
+
     private long NowMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
@@ -82,8 +114,10 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             if (change is not null)
                 error = await WriteAsync(change);
             else
-                await _wakes.WaitForAsync(wakes + 1, Use(TimeUntilDue));
+                await _wakes.WaitForAsync(wakes + 1, Use(ScheduleLoop));
         }
+        var hasCoordinator = services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
+        NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || MayPass(error));
         if (_window is null)
             await PauseAsync(error == ErrorCode.InvalidRequest ? 10 * RetryPause : RetryPause);
     }
@@ -106,6 +140,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             var error = ErrorCode.None;
             var hasMoved = false;
+            _wasFetched = true;
             var taken = Use(window =>
             {
                 var endOffset = window.EndOffset;
@@ -113,6 +148,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 hasMoved = window.EndOffset > endOffset;
                 return IsOutdated(window) ? null : window.Acquire(memberId, limits);
             });
+            Invariant.Check(taken is null || (taken.MemberId == memberId && taken.HeldCount == taken.Records.Count));
             _hasWaitingFetches |= taken is null;
             // The loop stores the skipped records, and wakes this fetch if there are more.
             if (taken is null && hasMoved)
@@ -128,6 +164,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         Use<ErrorCode?>(window => window.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
 
     public void ReleaseAll(string memberId) => Change(window => window.ReleaseAll(memberId));
+
+    /// <summary>The broker has hindered the member, so its current locks end without using an attempt.</summary>
+    public void Excuse(string memberId) => Change(window => window.Excuse(memberId));
 
     /// <summary>Checks that the state was not reset or deleted, which may happen while the group has no member.</summary>
     public void Verify() => Change(_ => _verifyAtMs = 0);
@@ -181,22 +220,26 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         var (error, state) = await services.States.ReadAsync(Key, _epoch.Value);
         if (error == ErrorCode.InvalidRequest)
             group.OnStuck(partition.TopicPartition, "it has no state there; if that lasts, stop its members and reset its offsets");
+        if (
+            error == ErrorCode.None
+            && services.Rules.FollowsTruncation
+            && QueueTruncation.FindDivergence(state, partition.Log) is { } offset
+        )
+            (error, state) = await TruncateAsync(state, offset);
         if (error != ErrorCode.None)
             return error;
         var settings = group.Settings;
         var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, services.Runtime.NowMs);
         var window = new DeliveryWindow(state with { StartOffset = startOffset }, settings, services.Rules, group);
-        // New records will get offsets that count as done.
-        if (window.StartOffset + window.DoneCount - partition.Log.LogEndOffset is > 0 and var missing)
-            group.OnLost(LossReason.Truncation, missing);
         lock (_lock)
         {
+            Invariant.Check(_window is null && _writeCount == 0);
             _window = window;
-            // Skips one serial number, because the last write of the predecessor may still be on its way.
+            _loopDueMs = NowMs;
             _written = state with
             {
                 Ranges = [],
-                Notes = new() { Serial = (state.Notes?.Serial ?? 0) + 1 },
+                Notes = new() { Serial = LastSerialOf(state) },
             };
             if (state.Notes?.InFlight is { } shipment && !shipment.DeadLetters.TrueForAll(letter => IsDone(letter.Offset)))
                 InFlight = shipment;
@@ -207,14 +250,32 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             offset < startOffset || state.Ranges.Any(range => range.IsDone && range.First <= offset && offset <= range.Last);
     }
 
+    /// <summary>Skips one serial number, because the last write of the predecessor may still be on its way.</summary>
+    private static long LastSerialOf(ShareState loaded) => (loaded.Notes?.Serial ?? 0) + 1;
+
+    private async Task<(ErrorCode Error, ShareState State)> TruncateAsync(ShareState state, long offset)
+    {
+        var truncated = QueueTruncation.Truncate(state with { LeaderEpoch = _epoch.Value }, offset, LastSerialOf(state) + 1, partition.Log);
+        // The log of a former leader proves nothing.
+        var error = IsClosed ? ErrorCode.NotLeaderOrFollower : await WriteAsync(truncated);
+        if (error != ErrorCode.None)
+            return (error, state);
+        group.OnTruncated(partition.TopicPartition, offset);
+        if (QueueTruncation.OpenCountFrom(state, offset) is > 0 and var lost)
+            group.OnLost(LossReason.Truncation, lost);
+        return (error, truncated);
+    }
+
     /// <summary>
     /// The next write to the coordinator: the changed ranges, with the start offset and the counts. If nothing has changed it is null, or
     /// from time to time an empty write, which only checks that this leader is not fenced.
     /// </summary>
     private ShareState? NextChange(DeliveryWindow window)
     {
+        Invariant.Check(_lock.IsHeldByCurrentThread);
+        _loopDueMs = NowMs;
         // Finds expired and dead records, and the age of the oldest, without any fetch.
-        _ = Fill(window, window.HasStoredAhead ? int.MaxValue : 1);
+        _ = Fill(window, wanted: 1);
         var last = _written.Notes!;
         var waitReason = window.Archiving.Count > 0 ? WaitReason ?? "" : "";
         var isSame =
@@ -231,7 +292,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         _mustWrite = false;
         if (isSame)
             return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
-        return _written = new(_written.StateEpoch, _epoch.Value, window.StartOffset, (int)Math.Min(window.DoneCount, int.MaxValue))
+        Invariant.Check(window.StartOffset >= _written.StartOffset);
+        var locks = window.ListLocks();
+        _written = new(_written.StateEpoch, _epoch.Value, window.StartOffset, (int)Math.Min(window.DoneCount, int.MaxValue))
         {
             Ranges = window.TakeChanges(),
             Notes = new()
@@ -242,8 +305,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Dead = window.DeadCount,
                 InFlight = InFlight,
                 WaitReason = waitReason,
+                ListsLocks = locks is not null,
+                Locks = locks ?? [],
             },
         };
+        QueueTruncation.Mark(_written.Notes, window.KnownEndOffset, partition.Log);
+        return _written;
     }
 
     private async Task<ErrorCode> WriteAsync(ShareState change)
@@ -253,21 +320,30 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             var error = await services.States.WriteAsync(Key, change);
             if (error == ErrorCode.None)
                 _stored.Advance(_writeCount);
-            if (!error.IsRetriable() || error == ErrorCode.FencedLeaderEpoch || IsClosed)
+            if (!MayPass(error) || IsClosed)
                 return error;
             await PauseAsync(RetryPause);
         }
     }
 
-    /// <summary>Reads the log into the window until so many records are available.</summary>
+    private static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
+
+    /// <summary>Reads the log into the window until so many records are available, and it has all that a former leader knew.</summary>
     private ErrorCode Fill(DeliveryWindow window, int wanted)
     {
         var error = ErrorCode.None;
         try
         {
-            for (var i = 0; i < ScansPerCallMax && error == ErrorCode.None && window.AvailableCount < wanted && CanScan(window); i++)
+            for (
+                var i = 0;
+                i < ScansPerCallMax
+                    && error == ErrorCode.None
+                    && (window.AvailableCount < wanted || window.HasStoredAhead)
+                    && CanScan(window);
+                i++
+            )
             {
-                error = Log.Scan(window);
+                error = Log.Scan(window, readsAhead: _wasFetched);
                 Advance(window);
             }
             return error;
@@ -281,14 +357,27 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The group has other settings for the records that enter the window.</summary>
     private bool IsOutdated(DeliveryWindow window) => group.Settings.Scan != window.Settings.Scan;
 
-    /// <summary>An outdated window is loaded again, but only when its locks have ended, because they are not stored.</summary>
+    /// <summary>An outdated window is loaded again, but only when its locks have ended, because they may not be stored.</summary>
     private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { AcquiredCount: 0, HasChanges: false };
 
-    private TimeSpan TimeUntilDue(DeliveryWindow window) => TimeSpan.FromMilliseconds(Math.Clamp(window.NextDueMs - NowMs, 1, TickMs));
+    /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
+    private TimeSpan ScheduleLoop(DeliveryWindow window)
+    {
+        var sleepMs = Math.Clamp(window.NextDueMs - NowMs, 1, window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs);
+        _loopDueMs = NowMs + sleepMs;
+        return TimeSpan.FromMilliseconds(sleepMs);
+    }
 
     private bool CanScan(DeliveryWindow window) => window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
 
-    private void Advance(DeliveryWindow window) => window.Advance(NowMs, services.Runtime.NowMs, partition.Log.LogStartOffset);
+    private void Advance(DeliveryWindow window)
+    {
+        Invariant.Check(_writeCount - _stored.Current is 0 or 1 && _written.Notes is not null);
+        var nowMs = NowMs;
+        if (nowMs - _loopDueMs > window.Settings.StallMs)
+            window.Excuse(memberId: null);
+        window.Advance(nowMs, services.Runtime.NowMs, partition.Log.LogStartOffset);
+    }
 
     /// <summary>Runs on the window at the current time. Returns the default before there is one.</summary>
     private T? Use<T>(Func<DeliveryWindow, T> use)

@@ -6,7 +6,7 @@ using LogCluster.Node.Runtime;
 
 namespace LogCluster.Messaging.Queues;
 
-/// <summary>The share partitions that this node leads. The first fetch of a group loads one. Thread-safe.</summary>
+/// <summary>The share partitions that this node leads. A fetch or the <see cref="QueueStarter"/> loads one. Thread-safe.</summary>
 public sealed class SharePartitionTable(PartitionTable partitions, QueueServices services)
 {
     private readonly Lock _lock = new();
@@ -30,6 +30,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         lock (_lock)
             return _byGroup.TryGetValue(groupId, out var queues) ? [.. queues.Values] : [];
     }
+
+    /// <summary>Begins to load a share partition, unless it is loaded or this node does not lead it.</summary>
+    public void Load(ShareKey key) => _ = Open(key);
 
     /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
     internal SharePartition? Open(ShareKey key)
@@ -62,7 +65,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         All.ForEach(queue => queue.Close());
     }
 
-    /// <summary>A share partition ends with the first of its loops that ends.</summary>
+    /// <summary>A share partition ends with the first of its loops that ends. A new one follows while there is a state to lead.</summary>
     private async void Run(SharePartition queue, Func<Task> loop)
     {
         try
@@ -72,7 +75,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         }
         catch (Exception e)
         {
-            // The partition deals with its own disk. The next fetch loads the state again.
+            // The partition deals with its own disk.
             if (e is not IOException && !queue.IsClosed)
                 services.Runtime.Failures.Report(FailureDomain.Partition, queue.Source.TopicPartition.ToString(), e);
             await queue.PauseAsync(TimeSpan.FromSeconds(1));
@@ -88,5 +91,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             if (queues.Count == 0)
                 _byGroup.Remove(groupId);
         }
+        if (queue.NeedsSuccessor)
+            Load(queue.Key);
     }
 }

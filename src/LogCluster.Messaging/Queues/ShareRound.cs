@@ -13,6 +13,10 @@ namespace LogCluster.Messaging.Queues;
 /// <summary>
 /// One request of a share session: it acknowledges, then acquires, and then waits until both are stored, which mostly takes one write.
 /// Belongs to that request.
+/// <para>
+/// Invariants: it acquires from a partition at most once. It completes once, and then has delivered or undone each acquisition. Records
+/// leave only after their delivery is stored.
+/// </para>
 /// </summary>
 public sealed class ShareRound : IOffsetWaiter
 {
@@ -22,16 +26,38 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>A waiting fetch looks this often whether its client is still there.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
+    /// <summary>Checks access and quotas, and counts the traffic.</summary>
     private readonly RecordContext _node;
+
+    /// <summary>Owns the session, and finds the queues of its group.</summary>
     private readonly ShareSessions _sessions;
+
+    /// <summary>Says which partitions exist, also on other brokers.</summary>
     private readonly MetadataCache _metadata;
+
+    /// <summary>The sender of this request.</summary>
     private readonly Client _client;
+
+    /// <summary>Outlasts the round. Another thread may end it at any moment.</summary>
     private readonly ShareSession _session;
+
+    /// <summary>The parts of the response, in its order.</summary>
     private readonly SortedDictionary<TopicIdPartition, ShareOutcome> _outcomes = [];
+
+    /// <summary>The monitors that announce new records, each with its value before the last attempt to acquire.</summary>
     private readonly List<(OffsetMonitor Monitor, long Seen)> _watched = [];
+
+    /// <summary>Advances when one of those monitors does.</summary>
     private readonly OffsetMonitor _wakes;
+
+    /// <summary>The settings of the group; null until the round has opened a queue.</summary>
     private QueueSettings? _settings;
+
+    /// <summary>The group's rate has stopped the last attempt. No monitor announces tokens, so the round polls.</summary>
     private bool _lacksTokens;
+
+    /// <summary>Nothing may be acknowledged or acquired any more, because nobody would wait until it is stored.</summary>
+    private bool _isCompleting;
 
     internal ShareRound(RecordContext node, ShareSessions sessions, MetadataCache metadata, Client client, ShareSession session)
     {
@@ -67,6 +93,7 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>Accepts, releases or rejects records that the member holds. A round may acknowledge each partition once.</summary>
     public void Acknowledge(TopicIdPartition id, List<Acknowledgement> acknowledgements, bool mayRenew)
     {
+        Invariant.Check(!_isCompleting);
         var outcome = OutcomeOf(id);
         var (error, queue) = Open(id);
         if (queue is not null)
@@ -113,6 +140,9 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>Afterwards the outcomes are final, and own their records.</summary>
     public async Task CompleteAsync(bool endsSession)
     {
+        Invariant.Check(!_isCompleting);
+        _isCompleting = true;
+        var startedAt = _node.Time.GetTimestamp();
         if (endsSession)
             _sessions.End(_session, mayStillWork: false);
         var storing = _outcomes
@@ -126,25 +156,31 @@ public sealed class ShareRound : IOffsetWaiter
                 outcome.AcknowledgeError = await acknowledgements;
             if (delivery is not null)
                 Deliver(outcome, outcome.Source!, await delivery == ErrorCode.None);
+            Invariant.Check(outcome.Acquired.Count == 0 || outcome.Error == ErrorCode.None);
         }
+        // One slow write holds up the response, while the member's locks run in all partitions.
+        if (_node.Time.GetElapsedTime(startedAt).TotalMilliseconds > _settings?.StallMs)
+            _sessions.Excuse(_session);
     }
 
     private void Deliver(ShareOutcome outcome, SharePartition queue, bool isStored)
     {
-        var records = isStored && !_session.IsEnded && !_client.Connection.IsAbandoned ? queue.Log.Read(outcome.Taken!) : null;
+        Invariant.Check(outcome is { Taken: not null, Acquired: [] });
+        var records = isStored && !_session.IsEnded && !_client.Connection.IsAbandoned ? queue.Log.Read(outcome.Taken) : null;
         if (records is null)
         {
-            queue.Undo(outcome.Taken!);
+            queue.Undo(outcome.Taken);
             return;
         }
         outcome.Records = records.Value;
-        outcome.Acquired = outcome.Taken!.Ranges;
+        outcome.Acquired = outcome.Taken.Ranges;
         _node.OnConsumed(_client, outcome.Records.Length);
         _node.Metrics?.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
     }
 
     private void AcquireOnce(AcquireLimits limits)
     {
+        Invariant.Check(!_isCompleting);
         _watched.Clear();
         _lacksTokens = false;
         // Each request begins with another partition, so that a backlog in one does not starve the others.
@@ -160,6 +196,7 @@ public sealed class ShareRound : IOffsetWaiter
             if (taken is null)
                 continue;
             var outcome = OutcomeOf(id);
+            Invariant.Check(outcome.Taken is null && queue is not null);
             outcome.Error = ErrorCode.None;
             outcome.Source = queue;
             outcome.Taken = taken;
@@ -208,19 +245,27 @@ public sealed class ShareRound : IOffsetWaiter
 /// <summary>The part of one partition in a <see cref="ShareRound"/>.</summary>
 public sealed record ShareOutcome(TopicIdPartition Id)
 {
+    /// <summary>Why the member can fetch nothing here.</summary>
     public ErrorCode Error { get; set; }
 
+    /// <summary>Why its acknowledgements were refused, or may not be stored.</summary>
     public ErrorCode AcknowledgeError { get; set; }
 
+    /// <summary>The queue that has applied its acknowledgements; null without any.</summary>
     internal SharePartition? Acknowledged { get; set; }
 
+    /// <summary>The wait until those are stored, if it began before the wait for records.</summary>
     internal Task<ErrorCode>? StoringAcknowledgements { get; set; }
 
+    /// <summary>The queue of <see cref="Taken"/>. After a new load it is not the one that was acknowledged.</summary>
     internal SharePartition? Source { get; set; }
 
+    /// <summary>The lock on the records for the response; null without any.</summary>
     internal Acquisition? Taken { get; set; }
 
+    /// <summary>The whole batches of the acquired records.</summary>
     public RecordData Records { get; set; } = RecordData.Empty;
 
+    /// <summary>The offsets in those batches that the member holds.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Acquired { get; set; } = [];
 }

@@ -86,9 +86,14 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
             session.IsEnded = true;
             _sessions.TryRemove((session.GroupId, session.MemberId), out _);
         }
+        if (session.Connection.IsDismissed)
+            Excuse(session);
         foreach (var queue in queues.Of(session.GroupId).Where(queue => !mayStillWork || !queue.Group.Settings.Scan.OrdersByKey))
             queue.ReleaseAll(session.MemberId);
     }
+
+    /// <inheritdoc cref="SharePartition.Excuse"/>
+    internal void Excuse(ShareSession session) => queues.Of(session.GroupId).ForEach(queue => queue.Excuse(session.MemberId));
 
     private async void Watch(Connection connection)
     {

@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Metadata.Configuration;
@@ -5,7 +6,9 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Records.Compression;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Shipping;
 
@@ -24,11 +27,44 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
             : null;
 
-    /// <summary>Why the topic would refuse a record, as the end of a sentence about the topic; null if it takes it.</summary>
-    public string? RefusalOf(OutgoingRecord record)
+    /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
+    /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
+    /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
+    public (OutgoingRecord Record, string? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
     {
-        if (record.SizeBytesMax > BatchBytesMax)
-            return "needs a larger max.message.bytes";
+        if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
+            record = record with
+            {
+                Key = Encoding.UTF8.GetBytes(spareKey),
+                Headers = [.. record.Headers, RecordHeader.OfText(QueueHeaders.DeadKeyless, "true")],
+            };
+        var refusal = RefusalOf(record);
+        if (refusal is not null || record.SizeBytesMax <= BatchBytesMax)
+            return (record, refusal);
+        return rules.Compresses && FindCodec(record) is { } codec
+            ? (record with { Codec = codec }, null)
+            : (record, "needs a larger max.message.bytes");
+    }
+
+    /// <summary>The first codec with which the record fits a batch of its own. Every consumer reads gzip, but zstd finds more.</summary>
+    private CompressionCodec? FindCodec(OutgoingRecord record)
+    {
+        CompressionCodec[] codecs = Settings.Validation.Codec is { } only
+            ? [only]
+            : [CompressionCodec.None, CompressionCodec.Gzip, CompressionCodec.Zstd];
+        using var batch = new RecordBatchBuilder();
+        batch.Append(timestampMs: 0, record.Key, record.Value, record.Headers);
+        foreach (var codec in codecs.Where(codec => CodecSupport.FindProblem(codec) is null))
+        {
+            batch.Codec = codec;
+            if (batch.Build().Length - RecordBatchLayout.HeaderSizeBytes <= BatchBytesMax)
+                return codec;
+        }
+        return null;
+    }
+
+    private string? RefusalOf(OutgoingRecord record)
+    {
         if (record.Key is null && Settings.Validation.RequiresKeys)
             return "is compacted, and takes no record without a key";
         if (InstructionReader.Of(Settings) is not { } exchange)

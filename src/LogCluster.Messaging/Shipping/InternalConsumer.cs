@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
+using LogCluster.Records;
 
 namespace LogCluster.Messaging.Shipping;
 
@@ -12,7 +13,45 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
     private const short FetchVersion = 13;
 
     /// <summary>Makes one attempt, and does not wait for records.</summary>
-    public Task<FetchedBatches> FetchAsync(TopicPartition source, Uuid topicId, long offset, int bytesMax)
+    /// <param name="lastEpoch">The leader epoch of the record before the offset, if it is known. It shows a truncation (KIP-320).</param>
+    public async Task<FetchedBatches> FetchAsync(TopicPartition source, Uuid topicId, long offset, LeaderEpoch lastEpoch, int bytesMax)
+    {
+        var fetched = await ReadAsync(source, topicId, offset, bytesMax);
+        var mayDiverge =
+            RecordBatchHeader.TryRead(fetched.Bytes, out var first) == BatchReadStatus.Complete
+                ? first.LeaderEpoch != lastEpoch
+                : fetched.Error == ErrorCode.OffsetOutOfRange;
+        if (lastEpoch == LeaderEpoch.None || !mayDiverge)
+            return fetched;
+        if (await FindEndAsync(source, lastEpoch) is not { } end)
+            return new(ErrorCode.NotLeaderOrFollower);
+        return end.Offset >= 0 && end.Offset < offset ? new(ErrorCode.None) { Diverging = end } : fetched;
+    }
+
+    /// <summary>Where a leader epoch ends in the log; null if the leader does not respond.</summary>
+    private Task<OffsetAndEpoch?> FindEndAsync(TopicPartition source, LeaderEpoch epoch) =>
+        router.CallAsync(
+            source,
+            () => Task.FromResult(partitions.Find(source.Topic, source.Partition)?.Reading.EndOfEpoch(epoch)),
+            async leader =>
+            {
+                var request = new OffsetForLeaderEpochRequest
+                {
+                    ReplicaId = NodeId.None.Value,
+                    Topics =
+                    [
+                        new() { Topic = source.Topic, Partitions = [new() { Partition = source.Partition, LeaderEpoch = epoch.Value }] },
+                    ],
+                };
+                using var response = await router.SendAsync(leader, request, version: 4);
+                return response.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.None } end] }]
+                    ? new OffsetAndEpoch(end.EndOffset, new(end.LeaderEpoch))
+                    : null;
+            },
+            unreachable: null
+        );
+
+    private Task<FetchedBatches> ReadAsync(TopicPartition source, Uuid topicId, long offset, int bytesMax)
     {
         return router.CallAsync(source, () => Task.FromResult(ReadHere()), AskAsync, new FetchedBatches(ErrorCode.NotLeaderOrFollower));
 
@@ -74,4 +113,8 @@ public sealed record FetchedBatches(
     long LogStartOffset = -1,
     byte[]? Bytes = null,
     IEnumerable<(long ProducerId, long FirstOffset)>? Aborted = null
-);
+)
+{
+    /// <summary>The log was truncated, and has other records from here on than the reader has seen. There are no bytes then.</summary>
+    public OffsetAndEpoch? Diverging { get; init; }
+}

@@ -27,6 +27,8 @@ public sealed class InternalProducer(
 
     public MetadataImage Image => replication.Image;
 
+    public RunningShippers Shippers { get; } = new(runtime.Time);
+
     public async Task<long?> TryBeginAsync()
     {
         var id = await ids.TryNextAsync();
@@ -44,6 +46,7 @@ public sealed class InternalProducer(
             ProducerId = batch.ProducerId,
             ProducerEpoch = 0,
             BaseSequence = batch.Sequence,
+            Codec = batch.Records[0].Codec,
         };
         var nowMs = runtime.NowMs;
         foreach (var record in batch.Records)
@@ -86,6 +89,8 @@ internal interface IInternalProducer
 {
     MetadataImage Image { get; }
 
+    RunningShippers Shippers { get; }
+
     /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
     Task<long?> TryBeginAsync();
 
@@ -104,11 +109,17 @@ public sealed record OutgoingRecord(
     /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
     private const int OverheadBytes = 30;
 
+    /// <summary>Set for a record that fits its target only when it is compressed. Such a record travels alone.</summary>
+    public CompressionCodec Codec { get; init; }
+
     public int SizeBytesMax =>
         OverheadBytes
         + (Key?.Length ?? 0)
         + (Value?.Length ?? 0)
         + Headers.Sum(header => (OverheadBytes / 3) + Encoding.UTF8.GetByteCount(header.Key) + (header.Value?.Length ?? 0));
+
+    /// <summary>Whether <see cref="DeliveryTarget.Fit"/> has adapted two copies of one record in the same way.</summary>
+    public bool IsFittedLike(OutgoingRecord other) => Codec == other.Codec && SizeBytesMax == other.SizeBytesMax;
 
     public static OutgoingRecord CopyOf(in RecordView record)
     {

@@ -40,16 +40,14 @@ internal interface IShipmentSource
     Shipment? Resume();
 
     /// <summary>Chooses the next records. Null if they must wait, or if the source has dealt with some in another way.</summary>
-    Shipment? Plan();
+    Shipment? Plan(int recordsMax);
 
     /// <summary>Replaces the stored shipment. With null its records stay for the next plan.</summary>
     void Store(Shipment? shipment);
 
     void OnError(OutgoingBatch batch, ErrorCode error);
 
-    /// <summary>Takes the records of a refused batch out of the shipment; false if there is no other place for them.</summary>
-    bool TryTakeBack(OutgoingBatch batch);
-
-    /// <summary>Removes the stored shipment and its records, which have arrived.</summary>
-    void Complete();
+    /// <summary>Removes the stored shipment, and its records that have arrived.</summary>
+    /// <param name="refused">Their records stay for the next plan. One that was refused alone is itself at fault.</param>
+    void Complete(IReadOnlyList<OutgoingBatch> refused);
 }

@@ -15,11 +15,12 @@ namespace LogCluster.Messaging.Shipping;
 ///
 /// a batch fails because           so the shipper
 /// its topic is gone or replaced   cancels the shipment, and plans again
-/// the target refuses its records  offers them back to the source; if that has no other place for them, it repeats the batch
+/// the target refuses its records  gives them back when the other batches have arrived, and plans half as many, down to the one at fault
 /// the target misses a sequence    numbers it again under a new producer id: the target has lost earlier batches, so it lacks this one
 /// of anything else                repeats it unchanged, because an earlier attempt may have succeeded
 /// </code>
-/// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>). One call at a time.
+/// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
+/// One call at a time.
 /// </summary>
 internal sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
 {
@@ -37,11 +38,18 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
     /// <summary>The shipment that the source has stored, with the batches that are not confirmed.</summary>
     private Shipment? _shipment;
 
-    /// <summary>Ships until the source is empty or closed. The next call may begin as soon as a step has left the source empty.</summary>
-    public async Task ShipAllAsync()
+    /// <summary>Limits the next plan. A refusal halves it, and it grows again with each shipment that arrives.</summary>
+    private int _recordsMax = int.MaxValue;
+
+    /// <summary>
+    /// Ships until the source is empty or closed, or the node stops. The next call may begin as soon as a step has left the source empty.
+    /// </summary>
+    public Task ShipAllAsync() => producer.Shippers.RunAsync(ShipAsync);
+
+    private async Task ShipAsync()
     {
         List<ErrorCode> results = [];
-        while (!source.IsClosed)
+        while (!source.IsClosed && (_shipment is not null || !producer.Shippers.IsDraining))
         {
             _sequences ??= await producer.TryBeginAsync() is { } producerId ? new(producerId) : null;
             if (_sequences is not { } sequences)
@@ -72,14 +80,16 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
             Cancel();
         else
             Apply(_shipment, results, sequences);
-        if (_shipment is null && _sequences is not null && !source.IsEmpty && source.Plan() is { } planned)
+        var mayPlan = _shipment is null && _sequences is not null && !source.IsEmpty && !producer.Shippers.IsDraining;
+        if (mayPlan && source.Plan(_recordsMax) is { } planned)
             Store(sequences.Number(planned));
 
-        if (_shipment is null && source.IsEmpty)
+        if (_shipment is null && (source.IsEmpty || producer.Shippers.IsDraining))
             return null;
-        if (
-            (_shipment is null && source.WaitReason is not null) || results.Exists(error => error != ErrorCode.None && !error.IsRetriable())
-        )
+        var isStuck = _shipment is null
+            ? source.WaitReason is not null
+            : results.Exists(error => error != ErrorCode.None && !error.IsRetriable());
+        if (isStuck)
             return StuckPause;
         return results.Exists(error => error != ErrorCode.None) ? RetryPause : TimeSpan.Zero;
     }
@@ -95,30 +105,38 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
     {
         Invariant.Check(results.Count == shipment.Batches.Count);
         var unconfirmed = new List<OutgoingBatch>();
+        var areAllRefused = true;
         foreach (var (batch, error) in shipment.Batches.Zip(results))
         {
             if (rules.IsDelivered(error))
                 continue;
             source.OnError(batch, error);
-            if (IsOutOfSequence(error))
-                unconfirmed.Add(sequences.Number(shipment.TopicId, batch));
-            else if (!IsRefusal(error))
-                unconfirmed.Add(batch);
-            else if (source.TryTakeBack(batch))
-                _sequences = null; // The batch leaves a gap in the sequences.
-            else
-                unconfirmed.Add(batch);
+            areAllRefused &= rules.GivesBack(error) && !IsClockFault(batch, error);
+            unconfirmed.Add(IsOutOfSequence(error) ? sequences.Number(shipment.TopicId, batch) : batch);
         }
 
-        if (unconfirmed.Count == 0)
+        if (areAllRefused)
         {
-            _shipment = null;
-            source.Complete();
+            Complete(refused: unconfirmed);
         }
         else if (!unconfirmed.SequenceEqual(shipment.Batches))
         {
             Store(shipment with { Batches = unconfirmed });
         }
+    }
+
+    private void Complete(List<OutgoingBatch> refused)
+    {
+        _shipment = null;
+        source.Complete(refused);
+        if (refused.Count == 0)
+        {
+            _recordsMax = int.CreateSaturating(_recordsMax + (_recordsMax / 8L) + 1);
+            return;
+        }
+        _recordsMax = Math.Max(1, refused.Sum(batch => batch.Records.Count) / 2);
+        // The batches leave gaps in the sequences.
+        _sequences = null;
     }
 
     private void Store(Shipment shipment)
@@ -144,8 +162,9 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
         return !image.TopicNamesById.TryGetValue(shipment.TopicId, out var name) || (name != source.Topic && !error.IsRetriable());
     }
 
-    private static bool IsRefusal(ErrorCode error) =>
-        error is ErrorCode.InvalidRecord or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
+    /// <summary>The target refuses a timestamp that this node has set, which is no fault of the records.</summary>
+    private static bool IsClockFault(OutgoingBatch batch, ErrorCode error) =>
+        error == ErrorCode.InvalidTimestamp && batch.Records.TrueForAll(record => record.TimestampMs is null);
 
     private static bool IsOutOfSequence(ErrorCode error) =>
         error is ErrorCode.OutOfOrderSequenceNumber or ErrorCode.UnknownProducerId or ErrorCode.InvalidProducerEpoch;
@@ -185,4 +204,10 @@ public class ShippingRules
 
     /// <summary>A record leaves its source only after the target has committed it.</summary>
     public virtual bool IsDelivered(ErrorCode result) => result == ErrorCode.None;
+
+    /// <summary>A batch that the target refuses would fail for ever, so its records must be planned again.</summary>
+    public virtual bool GivesBack(ErrorCode result) => result.RefusesRecords();
+
+    /// <summary>A record may have fitted its source only because it was compressed.</summary>
+    public virtual bool Compresses => true;
 }

@@ -366,6 +366,20 @@ public sealed class ExchangeTests : IDisposable
     }
 
     [Fact]
+    public void A_source_that_loses_its_tail_gives_the_new_records_at_those_offsets()
+    {
+        _node.Create("source");
+        _node.Produce("source", Message("kept"));
+        var loseTail = _node.MarkTail("source");
+        _node.Produce("source", Message("lost"));
+        Create(("exchange.source", "source:0-3"));
+        Assert.Equal(["kept", "lost"], Arrived());
+        _node.Restart(whileDown: loseTail);
+        _node.Produce("source", Message("new"), Message("last"));
+        Assert.Equal(["kept", "lost", "new", "last"], Arrived());
+    }
+
+    [Fact]
     public void A_retry_with_copied_headers_is_no_half_message()
     {
         Create(("exchange.check.topic", "b"));

@@ -100,12 +100,19 @@ public sealed class DeliveryWindowTests
         {
             var wanted = random.Next(1, 4);
             var expected = new List<Job>();
-            while (expected.Count < wanted && Held.Count < _settings.LocksMax && Next() is { } job)
+            var inherited = Held.FindAll(job => job.IsInherited && job.Holder == member && _nowMs < job.ExpiresAtMs);
+            Job? Candidate() =>
+                inherited.Count > 0 ? inherited.ElementAtOrDefault(expected.Count)
+                : Held.Count < _settings.LocksMax ? Next()
+                : null;
+            while (expected.Count < wanted && Candidate() is { } job)
             {
+                var attempt = job.Attempts + (job.IsInherited ? 0 : 1);
                 // The last attempt comes alone.
-                if (expected.Count > 0 && Math.Max(job.Attempts + 1, expected[0].Attempts) == _settings.DeliveryLimit)
+                if (expected.Count > 0 && Math.Max(attempt, expected[0].Attempts) == _settings.DeliveryLimit)
                     break;
-                job.Attempts++;
+                job.Attempts = attempt;
+                job.IsInherited = false;
                 job.Holder = member;
                 job.UntilMs = _nowMs + _settings.LockMs;
                 expected.Add(job);
@@ -127,6 +134,7 @@ public sealed class DeliveryWindowTests
             Assert.Equal(job.Holder == sender ? ErrorCode.None : ErrorCode.InvalidRecordState, error);
             if (error != ErrorCode.None)
                 return;
+            job.IsInherited = false;
             if (type == AcknowledgeType.Renew)
             {
                 job.UntilMs = _nowMs + _settings.LockMs;
@@ -152,21 +160,47 @@ public sealed class DeliveryWindowTests
             _jobs[(int)record.Offset].State = DeliveryState.Archived;
         }
 
-        /// <summary>The new leader knows no locks and no timers, so it waits for as long as either may still run.</summary>
+        /// <summary>The new leader keeps only the locks on ordered keys. It knows no timers, so each begins again.</summary>
         private void FailOver()
         {
             foreach (var range in _window.TakeChanges())
                 _stored.Merge(range);
             _stored.RemoveBelow(_window.StartOffset);
-            _window = new(ShareState.None with { StartOffset = _window.StartOffset, Ranges = [.. _stored.All] }, _settings, rules, this);
+            var notes = _window.ListLocks() is { } locks ? new QueueNotes { ListsLocks = true, Locks = locks } : null;
+            _window = new(
+                ShareState.None with
+                {
+                    StartOffset = _window.StartOffset,
+                    Ranges = [.. _stored.All],
+                    Notes = notes,
+                },
+                _settings,
+                rules,
+                this
+            );
             _window.Advance(_nowMs, _nowMs, logStartOffset: 0);
             Scan();
             foreach (var job in _jobs.Where(job => job.Attempts > 0))
-                Wait(job, Math.Max(BackoffMsOf(job), _settings.Scan.OrdersByKey ? _settings.LockMs : 0));
+            {
+                job.IsInherited = job is { Holder: not null, Key: not null };
+                job.UntilMs = _nowMs + _settings.LockMs;
+                if (job.IsInherited)
+                    continue;
+                job.Attempts -= job.Holder is null ? 0 : 1;
+                Wait(job, job.Attempts == 0 ? 0 : BackoffMsOf(job));
+            }
         }
 
         private void Release(Job job)
         {
+            if (job.IsInherited)
+            {
+                job.IsInherited = false;
+                job.Attempts--;
+                Wait(job, 0);
+                return;
+            }
+
             Wait(job, BackoffMsOf(job));
             if (job.Attempts == _settings.DeliveryLimit)
                 job.State = DeliveryState.Archiving;
@@ -206,6 +240,8 @@ public sealed class DeliveryWindowTests
         public int Attempts { get; set; }
 
         public string? Holder { get; set; }
+
+        public bool IsInherited { get; set; }
 
         /// <summary>The end of its lock or of its back-off.</summary>
         public long UntilMs { get; set; }

@@ -28,7 +28,7 @@ public sealed class QueueTests : IDisposable
         a.Send(Accept, 1);
         Assert.Equal(["x#2"], b.Fetch());
         _node.Restart();
-        Assert.Equal(["x#3", "z#2"], new Worker(_node).Fetch());
+        Assert.Equal(["x#2", "z#1"], new Worker(_node).Fetch());
     }
 
     [Fact]
@@ -89,7 +89,7 @@ public sealed class QueueTests : IDisposable
     [Fact]
     public void A_dead_letter_that_its_topic_refuses_waits_and_then_arrives_once()
     {
-        _node.Create("dlq.jobs", ("errors.deadletterqueue.group.enable", "true"), ("cleanup.policy", "compact"));
+        _node.Create("dlq.jobs", ("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", "100"));
         Set(("errors.deadletterqueue.topic.name", "dlq.jobs"));
         Put("x");
         var a = new Worker(_node);
@@ -98,7 +98,7 @@ public sealed class QueueTests : IDisposable
         _node.Wait(5);
         Assert.Empty(_node.Read("dlq.jobs"));
         Assert.Single(_node.Broker.Log, entry => entry.EventId == EventIds.QueueStuck);
-        _node.Configure(ConfigResource.TopicType, "dlq.jobs", ("cleanup.policy", "delete"));
+        _node.Configure(ConfigResource.TopicType, "dlq.jobs", ("max.message.bytes", "1000"));
         _node.Wait(5);
         Assert.Single(_node.Read("dlq.jobs"));
         Assert.Equal(0, _node.Meters.Read("logcluster.queue.records", "state=waiting"));
@@ -296,7 +296,7 @@ public sealed class QueueTests : IDisposable
         _node.Wait(16);
         Assert.Equal(1, _node.OffsetOf("__share_group_state", -1) - _node.OffsetOf("__share_group_state", -2));
         _node.Restart();
-        Assert.Equal(["x#2"], new Worker(_node).Fetch());
+        Assert.Equal(["x#1"], new Worker(_node).Fetch());
     }
 
     [Fact]

@@ -16,6 +16,7 @@ public sealed class ShipperTests
 
     private static readonly Uuid Old = new(1);
     private static readonly Uuid New = new(2);
+    private static readonly ImmutableList<int> All = [.. Enumerable.Range(0, RecordCount)];
 
     [Fact]
     public void Each_record_arrives_once_and_in_order_or_is_taken_back() => Seeds.Pass(random => Compare(random, ShippingRules.Right));
@@ -38,8 +39,8 @@ public sealed class ShipperTests
         var random = new Random(1);
         var target = new Target(random, oldName, error);
         var stored = new Shipment(Old, [new(0, [RecordOf(0)], ProducerId: 1_000)], imageOffset);
-        var source = Ship(random, new(0, 1, stored, []), target, ShippingRules.Right);
-        Assert.Equal(isGone ? RecordCount : 0, source.First);
+        var source = Ship(random, new(All, [0], stored, []), target, ShippingRules.Right);
+        Assert.Equal(isGone ? 0 : RecordCount, source.Left.Count);
         Assert.Equal(isGone ? null : stored, source.InFlight);
         Assert.Equal(isGone, target.Arrived.Concat(source.TakenBack).Contains(0));
     }
@@ -47,9 +48,10 @@ public sealed class ShipperTests
     private static void Compare(Random random, ShippingRules rules)
     {
         var target = new Target(random);
-        var source = Ship(random, new(0, 0, null, []), target, rules);
+        var source = Ship(random, new(All, [], null, []), target, rules);
         Assert.Equal(Enumerable.Range(0, RecordCount), target.Arrived.Concat(source.TakenBack).Order());
         Assert.All(target.Arrived.GroupBy(number => number % PartitionCount), numbers => Assert.Equal(numbers.Order(), numbers));
+        Assert.Equal(All.Where(IsAwkward), source.TakenBack.Order());
         Assert.Null(source.InFlight);
     }
 
@@ -60,7 +62,7 @@ public sealed class ShipperTests
         var node = world.AddNode("leader");
         var shipping = node.Run(async () =>
         {
-            for (var leader = 0; leader < 100 && stored.First < RecordCount; leader++)
+            for (var leader = 0; leader < 300 && stored.Left.Count > 0; leader++)
             {
                 var source = new Source(random, stored);
                 await new Shipper(source, target, rules, node.Time).ShipAllAsync();
@@ -75,8 +77,15 @@ public sealed class ShipperTests
 
     private static IEnumerable<int> NumbersOf(OutgoingBatch batch) => batch.Records.Select(record => (int)record.TimestampMs!);
 
-    /// <param name="End">The end of the numbers in the shipment.</param>
-    private sealed record SourceState(int First, int End, Shipment? InFlight, ImmutableList<int> TakenBack);
+    private static bool IsAwkward(int number) => number % 37 == 36;
+
+    /// <param name="Planned">The numbers in the shipment.</param>
+    private sealed record SourceState(
+        ImmutableList<int> Left,
+        ImmutableList<int> Planned,
+        Shipment? InFlight,
+        ImmutableList<int> TakenBack
+    );
 
     private sealed class Source(Random random, SourceState loaded) : IShipmentSource
     {
@@ -88,7 +97,7 @@ public sealed class ShipperTests
 
         public string Topic => "target";
 
-        public bool IsEmpty => _state.First == RecordCount;
+        public bool IsEmpty => _state.Left.IsEmpty;
 
         public string? WaitReason => null;
 
@@ -104,10 +113,10 @@ public sealed class ShipperTests
 
         public Shipment? Resume() => _state.InFlight;
 
-        public Shipment? Plan()
+        public Shipment? Plan(int recordsMax)
         {
-            _state = _state with { End = Math.Min(RecordCount, _state.First + random.Next(1, 8)) };
-            var batches = Enumerable.Range(_state.First, _state.End - _state.First).GroupBy(number => number % PartitionCount, RecordOf);
+            _state = _state with { Planned = [.. _state.Left.Take(Math.Min(recordsMax, random.Next(1, 8)))] };
+            var batches = _state.Planned.GroupBy(number => number % PartitionCount, RecordOf);
             return new(New, [.. batches.Select(batch => new OutgoingBatch(batch.Key, [.. batch]))]);
         }
 
@@ -115,15 +124,17 @@ public sealed class ShipperTests
 
         public void OnError(OutgoingBatch batch, ErrorCode error) => Assert.NotEqual(ErrorCode.None, error);
 
-        public bool TryTakeBack(OutgoingBatch batch)
+        public void Complete(IReadOnlyList<OutgoingBatch> refused)
         {
-            if (random.Next(2) == 0)
-                return false;
-            _state = _state with { TakenBack = _state.TakenBack.AddRange(NumbersOf(batch)) };
-            return true;
+            var kept = refused.SelectMany(NumbersOf).ToList();
+            var atFault = kept.Count == 1 ? kept : [];
+            _state = new(
+                _state.Left.RemoveRange(_state.Planned.Except(kept).Concat(atFault)),
+                [],
+                null,
+                _state.TakenBack.AddRange(atFault)
+            );
         }
-
-        public void Complete() => _state = _state with { First = _state.End, InFlight = null };
     }
 
     /// <summary>Treats batches as a partition does: it drops the last one of a producer if it comes again, and refuses a gap.</summary>
@@ -138,6 +149,8 @@ public sealed class ShipperTests
 
         public MetadataImage Image { get; } = ImageWith(oldName);
 
+        public RunningShippers Shippers { get; } = new(TimeProvider.System);
+
         public Task<long?> TryBeginAsync() => Task.FromResult<long?>(random.Next(3) == 0 ? null : ++_lastProducerId);
 
         public Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch)
@@ -151,8 +164,10 @@ public sealed class ShipperTests
         private ErrorCode Append(OutgoingBatch batch)
         {
             var producer = (batch.ProducerId, batch.Partition);
-            if (NumbersOf(batch).Any(number => number % 37 == 36))
+            if (NumbersOf(batch).Any(IsAwkward))
                 return ErrorCode.InvalidRecord;
+            if (batch.Records.Count > 2)
+                return ErrorCode.MessageTooLarge;
             var last = _last.GetValueOrDefault(producer);
             if (last?.Sequence == batch.Sequence)
                 return ErrorCode.None;

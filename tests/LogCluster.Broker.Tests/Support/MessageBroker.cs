@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Simulation.Queues;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Support;
 
@@ -114,12 +115,28 @@ internal sealed class MessageBroker : IDisposable
         _connection = null;
     }
 
-    public void Restart()
+    public void Restart(bool isClean = false, Action? whileDown = null)
     {
-        Broker.Kill();
+        if (isClean)
+            Broker.Stop();
+        else
+            Broker.Kill();
         Disconnect();
+        whileDown?.Invoke();
         Broker.Start();
         Wait(1);
+    }
+
+    /// <summary>Returns an action for a node that is down. It removes the records that the topic gets from now on.</summary>
+    public Action MarkTail(string topic)
+    {
+        var segment = $"/data/{topic}-0/{0:D20}.log";
+        var lengthBytes = Broker.Machine.Disk.Stat(segment).LengthBytes;
+        return () =>
+        {
+            using var file = Broker.Machine.Disk.Open(segment, DiskOpen.Existing);
+            file.SetLength(lengthBytes);
+        };
     }
 
     public void Dispose()

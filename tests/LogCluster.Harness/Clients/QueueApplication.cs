@@ -98,7 +98,7 @@ public sealed class QueueApplication : IAsyncDisposable
         foreach (var value in values)
         {
             var (own, verdict, deaths) = (
-                attempts[value].OrderBy(one => one.Record.Attempt).ToList(),
+                attempts[value].OrderBy(one => (one.Record.Attempt, one.IsConfirmed)).ToList(),
                 VerdictOf(value),
                 letters[value].Count()
             );
@@ -106,7 +106,11 @@ public sealed class QueueApplication : IAsyncDisposable
                 yield return $"{value} is lost";
             if (deaths > (verdict == Verdict.Accept && own.Exists(one => one.IsConfirmed) ? 0 : 1))
                 yield return $"{value} has {deaths} dead letters";
-            if (own.Count > DeliveryLimit || own.CountBy(one => one.Record.Attempt).Any(same => same.Value > 1))
+            // An attempt that a broker has spoiled comes again with the same number.
+            if (
+                own.Exists(one => one.Record.Attempt > DeliveryLimit)
+                || own.Where(one => one.IsConfirmed).CountBy(one => one.Record.Attempt).Any(same => same.Value > 1)
+            )
                 yield return $"{value} has the attempts {string.Join(' ', own.Select(one => one.Record.Attempt))}";
             if (verdict != Verdict.Release && own.SkipLast(1).Any(one => one.IsConfirmed))
                 yield return $"{value} was with another worker although its verdict was confirmed";

@@ -1,0 +1,73 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+
+namespace LogCluster.Messaging.Queues;
+
+/// <summary>
+/// Has new leaders load their queues, so that expiry, dead letters and metrics wait for no fetch. A leader does not know which groups read
+/// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch. Thread-safe.
+/// </summary>
+public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services)
+{
+    /// <summary>Gives the leader time to apply the same metadata, and joins many changes into one round.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>A leader of Kafka ignores the request, so the rounds may never end.</summary>
+    private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(30);
+
+    private readonly OffsetMonitor _changes = new(services.Time);
+
+    /// <summary>Call it when a partition may have another leader.</summary>
+    public void Wake() => _changes.Advance(_changes.Current + 1);
+
+    public void Stop() => _changes.Close();
+
+    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    public async Task RunAsync()
+    {
+        var seen = 0L;
+        var pause = Timeout.InfiniteTimeSpan;
+        while (true)
+        {
+            var hasChanged = await _changes.WaitForAsync(seen + 1, pause) == WaitOutcome.Reached;
+            if (await _changes.WaitForAsync(long.MaxValue, FirstPause) == WaitOutcome.Closed)
+                return;
+            seen = _changes.Current;
+            var shards = await coordinator.FindUnloadedAsync();
+            await shards
+                .SelectMany(keys => keys ?? [])
+                .GroupBy(key => (key.GroupId, key.Partition.TopicId), key => key.Partition.Partition)
+                .Select(same => AskLeadersAsync(same.Key.GroupId, same.Key.TopicId, same))
+                .InOrderAsync();
+            if (shards.TrueForAll(keys => keys is []))
+                pause = Timeout.InfiniteTimeSpan;
+            else
+                pause = hasChanged ? FirstPause : TimeSpan.FromTicks(Math.Min(2 * pause.Ticks, PauseMax.Ticks));
+        }
+    }
+
+    /// <summary>Returns the partitions whose leaders were reached.</summary>
+    private Task<List<TopicPartition>> AskLeadersAsync(string groupId, Uuid topicId, IEnumerable<int> partitions) =>
+        services.Router.CallAsync(
+            services.Image.FindTopic(topicId) is { } topic ? partitions.Select(index => new TopicPartition(topic.Name, index)) : [],
+            led =>
+            {
+                led.ForEach(id => queues.Load(new(groupId, new(topicId, id.Partition))));
+                return Task.FromResult(led);
+            },
+            async (leader, led) =>
+            {
+                var asked = led.ConvertAll(id => new ReadShareGroupStateSummaryRequest.PartitionData { Partition = id.Partition });
+                var request = new ReadShareGroupStateSummaryRequest
+                {
+                    GroupId = groupId,
+                    LoadsQueues = true,
+                    Topics = [new() { TopicId = topicId, Partitions = asked }],
+                };
+                using var response = await services.Router.SendAsync(leader, request, version: 1);
+                return led;
+            }
+        );
+}
