@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Core;
+using LogCluster.Rules;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Exchanges;
@@ -35,6 +36,8 @@ internal sealed class ExchangeLedger(SimulatedWorld world, int skewMs)
             {
                 (0, 0) => Fate.Dropped,
                 (1, 0) => Fate.Delivered,
+                // The target has refused it, which is as far as it can get.
+                (0, 1) when sent.IsLarge && letters[sent.Value].Single()[QueueHeaders.DeadTopic] == topic => Fate.Delivered,
                 (0, 1) => Fate.Dead,
                 _ => Fate.Doubled,
             };
@@ -62,6 +65,9 @@ internal sealed class ExchangeLedger(SimulatedWorld world, int skewMs)
 /// <param name="Order">Messages of one key with the same value here must keep their order.</param>
 internal sealed record SentMessage(string Key, string Value, long NotBeforeMs, long? Order = null)
 {
+    /// <summary>A target may refuse it for its size.</summary>
+    public bool IsLarge { get; init; }
+
     public Fate Allowed { get; set; } = Fate.Delivered;
 }
 

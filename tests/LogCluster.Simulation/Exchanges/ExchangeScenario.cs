@@ -11,7 +11,8 @@ namespace LogCluster.Simulation.Exchanges;
 
 /// <summary>
 /// Runs an exchange with two targets, one of them compacted, under faults, moves and a short retention. In some seeds the clocks step both
-/// ways. The producer delays, cancels, repeats, prepares and aborts messages. A second exchange copies a source topic.
+/// ways. The producer delays, cancels, repeats, prepares and aborts messages. A second exchange copies a source topic. The
+/// settings of sources and targets change meanwhile, and some messages lie near their limits.
 /// </summary>
 public static class ExchangeScenario
 {
@@ -45,6 +46,7 @@ public static class ExchangeScenario
         {
             var id = await CreateAsync();
             var backlog = await BeginCopyingAsync();
+            var changing = new RestlessOperator(Shared, sources: [Exchange, "source"], targets: ["plain", "dead", "copies"]).Start();
             for (; !Shared.IsEnding; await Delay(Random.Next(400)))
             {
                 var followUps = _followUps.FindAll(_ => Random.Next(4) == 0);
@@ -52,7 +54,10 @@ public static class ExchangeScenario
                 await FillSourceAsync(backlog, Random.Next(3));
                 await ProduceAsync(
                     id,
-                    [.. followUps.Select(one => one.Record), .. Enumerable.Range(0, Random.Next(1, 7)).Select(_ => NextMessage())]
+                    [
+                        .. followUps.Select(one => one.Record),
+                        .. Enumerable.Range(0, Random.Next(1, 7)).Select(index => NextMessage(isLarge: index == 0 && Random.Next(4) == 0)),
+                    ]
                 );
                 followUps.ForEach(one => one.OnAccepted?.Invoke());
                 Cluster[AnyNode()].Machine.ClockSkew = TimeSpan.FromMilliseconds(Random.Next(-ledger.SkewMs, ledger.SkewMs));
@@ -66,11 +71,20 @@ public static class ExchangeScenario
                 );
             }
 
+            while (!changing.IsCompleted)
+                await Delay(100);
+            await ConfigureAsync(ConfigResource.TopicType, "dead", ("max.message.bytes", 1_000_000));
             await DrainAsync(id);
             await CheckCopiesAsync(backlog);
             var dead = await ReadAllAsync("dead");
             foreach (var topic in new[] { "plain", "compacted" })
-                ledger.Check(topic, PartitionsOf(topic).Count, await ReadAllAsync(topic), dead, isCompacted: topic == "compacted");
+                ledger.Check(
+                    topic,
+                    PartitionsOf(topic).Count,
+                    await ReadAllAsync(topic),
+                    dead.FindAll(letter => letter[QueueHeaders.DeadTopic] is var origin && (origin == Exchange || origin == topic)),
+                    isCompacted: topic == "compacted"
+                );
         }
 
         private async Task<TopicIdPartition> CreateAsync()
@@ -139,9 +153,9 @@ public static class ExchangeScenario
             return PartitionsOf(name)[0];
         }
 
-        private TextRecord NextMessage()
+        private TextRecord NextMessage(bool isLarge)
         {
-            var sent = new SentMessage($"key.{Random.Next(5)}", $"{ledger.Sent.Count}", NowMs);
+            var sent = new SentMessage($"key.{Random.Next(5)}", $"{ledger.Sent.Count}", NowMs) { IsLarge = isLarge };
             var (delayMs, atMs) = (Random.Next(1, Random.Next(2) == 0 ? 3_000 : 30_000), ((NowMs / 5_000) + 1) * 5_000);
             (string, string) header;
             switch (Random.Next(7))
@@ -175,7 +189,8 @@ public static class ExchangeScenario
             }
 
             ledger.Sent.Add(sent);
-            return new(sent.Key, sent.Value, (QueueHeaders.MessageId, sent.Value), header);
+            var record = new TextRecord(sent.Key, sent.Value, (QueueHeaders.MessageId, sent.Value), header);
+            return isLarge ? RestlessOperator.NearALimit(record, Random) : record;
         }
 
         /// <summary>An action that is acknowledged before the deadline must win; a later one may.</summary>
@@ -223,7 +238,7 @@ public static class ExchangeScenario
 
         private async Task DrainAsync(TopicIdPartition id)
         {
-            var end = await ProduceAsync(id, [NextMessage()]);
+            var end = await ProduceAsync(id, [NextMessage(isLarge: false)]);
             var request = new DescribeProducersRequest { PendingMax = 1, Topics = [new() { Name = Exchange, PartitionIndexes = [0] }] };
             await RepeatAsync(
                 () => LeaderOf(id),

@@ -15,6 +15,7 @@ public static class MistakenExchangeRules
         ["sends-before-the-commit"] = new SendsBeforeTheCommit(),
         ["forgets-shipments"] = new() { Shipping = new MistakenShippingRules.ForgetsSequences() },
         ["takes-errors-for-deliveries"] = new() { Shipping = new MistakenShippingRules.TakesErrorsForDeliveries() },
+        ["never-splits-a-shipment"] = new() { Shipping = new MistakenShippingRules.NeverSplits() },
         ["retention-takes-pending-messages"] = new RetentionTakesPendingMessages(),
         ["drops-tombstones"] = new DropsTombstones(),
         ["merges-revive-messages"] = new MergesReviveMessages(),

@@ -17,6 +17,10 @@ public static class MistakenQueueRules
         ["archiving-not-stored"] = new ArchivingNotStored(),
         ["keys-overtake"] = new KeysOvertake(),
         ["new-leader-does-not-wait"] = new NewLeaderDoesNotWait(),
+        ["fail-over-uses-an-attempt"] = new FailOverUsesAnAttempt(),
+        ["stall-uses-an-attempt"] = new StallUsesAnAttempt(),
+        ["ignores-truncation"] = new IgnoresTruncation(),
+        ["compressed-jobs-lose-their-bodies"] = new() { Shipping = new MistakenShippingRules.NeverCompresses() },
         ["forgets-pending-dead-letters"] = new() { Shipping = new MistakenShippingRules.ForgetsSequences() },
         ["archives-before-the-dead-letter"] = new() { Shipping = new MistakenShippingRules.TakesErrorsForDeliveries() },
     };
@@ -58,6 +62,21 @@ public static class MistakenQueueRules
     private sealed class ArchivingNotStored : QueueRules
     {
         public override bool Stores(DeliveryState state) => state != DeliveryState.Archived;
+    }
+
+    private sealed class FailOverUsesAnAttempt : QueueRules
+    {
+        public override int StoredCountWhileHeld(int deliveryCount) => deliveryCount;
+    }
+
+    private sealed class StallUsesAnAttempt : QueueRules
+    {
+        public override bool ExcusesLocks => false;
+    }
+
+    private sealed class IgnoresTruncation : QueueRules
+    {
+        public override bool FollowsTruncation => false;
     }
 
     private sealed class KeysOvertake : QueueRules

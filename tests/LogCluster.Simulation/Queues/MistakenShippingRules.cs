@@ -11,6 +11,16 @@ internal static class MistakenShippingRules
         public override bool RepeatsSequences => false;
     }
 
+    public sealed class NeverSplits : ShippingRules
+    {
+        public override bool GivesBack(ErrorCode result) => false;
+    }
+
+    public sealed class NeverCompresses : ShippingRules
+    {
+        public override bool Compresses => false;
+    }
+
     public sealed class TakesErrorsForDeliveries : ShippingRules
     {
         public override bool IsDelivered(ErrorCode result) => true;

@@ -32,7 +32,11 @@ internal abstract class PatientClient(ClusterWorkload workload, string name) : C
     }
 
     /// <summary>Writes one batch once, and returns its first offset.</summary>
-    protected async Task<long> ProduceAsync(TopicIdPartition id, IReadOnlyList<TextRecord> records)
+    protected async Task<long> ProduceAsync(
+        TopicIdPartition id,
+        IReadOnlyList<TextRecord> records,
+        CompressionCodec codec = CompressionCodec.None
+    )
     {
         if (_producerId < 0)
             _producerId = (
@@ -42,6 +46,7 @@ internal abstract class PatientClient(ClusterWorkload workload, string name) : C
         {
             ProducerId = _producerId,
             ProducerEpoch = 0,
+            Codec = codec,
             BaseSequence = _sequences.GetValueOrDefault(id),
         };
         _sequences[id] = batch.BaseSequence + records.Count;
@@ -66,6 +71,13 @@ internal abstract class PatientClient(ClusterWorkload workload, string name) : C
             response => response.Responses[0].PartitionResponses[0].ErrorCode
         );
         return written.Responses[0].PartitionResponses[0].BaseOffset;
+    }
+
+    /// <summary>Goes on as a new producer, as a client does after a log has lost its batches.</summary>
+    protected void ForgetProducer()
+    {
+        _producerId = -1;
+        _sequences.Clear();
     }
 
     protected async Task<List<TextRecord>> ReadAllAsync(string topic)

@@ -1,4 +1,5 @@
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Simulation.Queues;
 
@@ -14,33 +15,43 @@ internal sealed class QueueLedger(SimulatedWorld world, bool ordersByKey, int ba
 
     public int BackoffMs => backoffMs;
 
+    /// <summary>The workers accept each record in time, and keep their connections. So no record may use up an attempt.</summary>
+    public bool HasFlawlessWorkers { get; init; }
+
     public List<TextRecord> Produced { get; } = [];
 
     public int DeliveryCount => _deliveries.Count;
 
-    public void Add(Delivery delivery) => _deliveries.Add(delivery);
+    public void Add(Delivery delivery)
+    {
+        // A new leader gives a record to its holder again, who then works on the new copy.
+        _deliveries
+            .FindLast(one => one.Worker == delivery.Worker && one.Record.Value == delivery.Record.Value)
+            ?.EndHold(delivery.ReceivedAt);
+        _deliveries.Add(delivery);
+    }
+
+    public bool WasDelivered(TextRecord record) => _deliveries.Exists(one => one.Record.Value == record.Value);
 
     public void Check(List<TextRecord> deadLetters)
     {
-        var (byValue, letters) = (
-            _deliveries.ToLookup(one => one.Record.Value, StringComparer.Ordinal),
-            deadLetters.ToLookup(letter => letter.Value, StringComparer.Ordinal)
+        var byValue = _deliveries.ToLookup(one => one.Record.Value, StringComparer.Ordinal);
+        var letters = deadLetters.ToLookup(letter =>
+            (letter[$"{QueueHeaders.DeadLetterPrefix}partition"], letter[$"{QueueHeaders.DeadLetterPrefix}offset"])
         );
         foreach (var record in Produced)
         {
-            var attempts = byValue[record.Value].OrderBy(one => one.Count).ToList();
+            var attempts = InOrder(byValue[record.Value]).ToList();
             var fault = attempts
                 .Zip(attempts.Skip(1), FaultOfRetry)
-                .Append(FaultOfEnd(record, attempts, [.. letters[record.Value]]))
+                .Append(FaultOfEnd(record, attempts, [.. letters[($"{record.Partition}", $"{record.Offset}")]]))
                 .FirstOrDefault(found => found is not null);
             if (fault is not null)
                 throw world.Fail($"record {record.Value} {fault}: {string.Join("; ", attempts)}");
         }
 
         foreach (
-            var ofKey in _deliveries
-                .Where(_ => ordersByKey)
-                .OrderBy(one => (one.Record.Offset, one.Count))
+            var ofKey in InOrder(_deliveries.Where(one => ordersByKey && one.Record.Key.Length > 0))
                 .GroupBy(one => (one.Record.Partition, one.Record.Key))
         )
         {
@@ -49,31 +60,44 @@ internal sealed class QueueLedger(SimulatedWorld world, bool ordersByKey, int ba
         }
     }
 
+    /// <summary>A confirmed delivery is the last of its attempt. The time of arrival says nothing, because a broker may pause.</summary>
+    private static IEnumerable<Delivery> InOrder(IEnumerable<Delivery> deliveries) =>
+        deliveries.OrderBy(one => (one.Record.Offset, one.Count, one.IsConfirmed, one.HeldUntil));
+
     private string? FaultOfRetry(Delivery first, Delivery next) =>
         first switch
         {
-            _ when first.Count == next.Count => "has the same attempt twice",
+            { IsConfirmed: true } when first.Count == next.Count => "has the same attempt twice",
             { IsConfirmed: true, Verdict: AcknowledgeType.Accept or AcknowledgeType.Reject } => "came again after its end",
             { IsConfirmed: true } when next.ReceivedAt < first.HeldUntil + TimeSpan.FromMilliseconds(backoffMs << (first.Count - 1)) =>
                 "came again too early",
             _ => null,
         };
 
-    private static string? FaultOfEnd(TextRecord record, List<Delivery> attempts, List<TextRecord> letters) =>
+    private string? FaultOfEnd(TextRecord record, List<Delivery> attempts, List<TextRecord> letters) =>
         (attempts.LastOrDefault(), letters) switch
         {
             ({ Count: > DeliveryLimit }, _) => "exceeds the limit of attempts",
+            ({ Count: > 1 }, _) or (_, [_, ..]) when HasFlawlessWorkers => "has used an attempt although no worker failed",
             (_, [_, _, ..]) => "has two dead letters",
             ({ IsConfirmed: true, Verdict: AcknowledgeType.Accept }, [_]) => "is accepted and dead",
-            (_, [var letter]) => letter.Key == record.Key && letter.Headers[0] == record.Headers[0] ? null : "has a wrong dead letter",
+            (_, [{ Value: "" }]) => RestlessOperator.MayBeTooLarge(record) ? null : "has lost its body",
+            (_, [var letter]) => IsCopy(letter, record) ? null : "has a wrong dead letter",
             ({ Verdict: AcknowledgeType.Accept }, _) => null,
             _ => "is lost",
         };
+
+    private static bool IsCopy(TextRecord letter, TextRecord record) =>
+        (letter[QueueHeaders.DeadKeyless] is null ? letter.Key : "") == record.Key
+        && letter.Value == record.Value
+        && letter.Headers.Take(record.Headers.Length).SequenceEqual(record.Headers);
 }
 
 /// <summary>One attempt of a worker at a record.</summary>
-internal sealed class Delivery(TextRecord record, int count, TimeSpan askedAt, TimeSpan receivedAt)
+internal sealed class Delivery(string worker, TextRecord record, int count, TimeSpan askedAt, TimeSpan receivedAt)
 {
+    public string Worker => worker;
+
     public TextRecord Record => record;
 
     public int Count => count;
@@ -87,7 +111,13 @@ internal sealed class Delivery(TextRecord record, int count, TimeSpan askedAt, T
 
     public bool IsConfirmed { get; set; }
 
-    public void Decide(AcknowledgeType verdict, TimeSpan now) => (Verdict, HeldUntil) = (verdict, now < HeldUntil ? now : HeldUntil);
+    public void Decide(AcknowledgeType verdict, TimeSpan now)
+    {
+        Verdict = verdict;
+        EndHold(now);
+    }
+
+    public void EndHold(TimeSpan now) => HeldUntil = now < HeldUntil ? now : HeldUntil;
 
     public override string ToString() =>
         $"{record.Partition}@{record.Offset} #{count} from {receivedAt} to {HeldUntil}, {Verdict}{(IsConfirmed ? " confirmed" : "")}";

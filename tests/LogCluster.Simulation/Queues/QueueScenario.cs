@@ -1,11 +1,18 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Records;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Scenarios;
+using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Queues;
 
-/// <summary>Runs a share group (KIP-932) with dead letters under faults and moves; in some seeds with back-off, or order by key.</summary>
+/// <summary>
+/// Runs a share group (KIP-932) with dead letters under faults, moves and new settings; in some seeds with back-off, or order by key.
+/// In every third seed the workers never fail. A single node loses the tail of a log at the end.
+/// </summary>
 public static class QueueScenario
 {
     internal const string Group = "workers";
@@ -16,12 +23,16 @@ public static class QueueScenario
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
-        var ledger = new QueueLedger(world, ordersByKey: world.Random.Next(2) == 0, backoffMs: world.Random.Next(3) * 600);
+        var ledger = new QueueLedger(world, ordersByKey: world.Random.Next(2) == 0, backoffMs: world.Random.Next(3) * 600)
+        {
+            HasFlawlessWorkers = seed % 3 == 0,
+        };
         var workload = MessageScenario.Create(
             world,
             new() { Queues = MistakenQueueRules.Find(mistake) },
             [Topic, DeadLetters],
-            excluded: [],
+            // A broker cannot tell a worker that the network cuts off from one that fails.
+            excluded: ledger.HasFlawlessWorkers ? [ClusterFault.BadNetwork, ClusterFault.BrokenConnections] : [],
             ("group.share.min.record.lock.duration.ms", "1000"),
             ("group.share.record.lock.duration.ms", $"{QueueLedger.LockMs}"),
             ("group.share.delivery.count.limit", $"{QueueLedger.DeliveryLimit}"),
@@ -49,21 +60,58 @@ public static class QueueScenario
             await Delay(1_000);
             foreach (var id in Enumerable.Range(0, Random.Next(3, 6)))
                 _ = new QueueWorker(Shared, ledger, $"worker-{id}").Start();
+            var changing = new RestlessOperator(Shared, sources: [Topic], targets: [DeadLetters]).Start();
             for (var partitions = PartitionsOf(Topic); !Shared.IsEnding; await Delay(Random.Next(500)))
             {
-                var records = Enumerable
-                    .Range(ledger.Produced.Count, Random.Next(1, 6))
-                    .Select(id => new TextRecord($"key-{Random.Next(12)}", $"{id}", ("own", $"{id}")))
-                    .ToList();
-                ledger.Produced.AddRange(records);
-                await ProduceAsync(partitions[Random.Next(partitions.Count)], records);
+                await AddJobsAsync(partitions[Random.Next(partitions.Count)]);
                 if (Random.Next(15) == 0)
                     await MoveAnyAsync();
             }
 
-            while (Cluster.FindProblem() is not null || !await IsDrainedAsync())
+            while (!changing.IsCompleted || Cluster.FindProblem() is not null || !await IsDrainedAsync())
                 await Delay(1_000);
             ledger.Check(await ReadAllAsync(DeadLetters));
+            if (ledger.HasFlawlessWorkers && Cluster.Ids.Count == 1)
+                await CheckLostTailAsync();
+        }
+
+        private async Task<List<TextRecord>> AddJobsAsync(TopicIdPartition id)
+        {
+            var jobs = Enumerable
+                .Range(ledger.Produced.Count, Random.Next(1, 6))
+                .Select(number => new TextRecord(Random.Next(13) is > 0 and var key ? $"key-{key}" : "", $"{number}", ("own", $"{number}")))
+                .ToList();
+            (jobs[0], var codec) = Random.Next(6) switch
+            {
+                0 => (RestlessOperator.Inflated(jobs[0]), CompressionCodec.Gzip),
+                1 => (RestlessOperator.NearALimit(jobs[0], Random), CompressionCodec.None),
+                _ => (jobs[0], CompressionCodec.None),
+            };
+            var offset = await ProduceAsync(id, jobs, codec);
+            ledger.Produced.AddRange(jobs.Select((job, index) => job with { Partition = id.Partition, Offset = offset + index }));
+            return jobs;
+        }
+
+        /// <summary>The log loses jobs that are done, as in a power loss without flushes. New jobs get their offsets.</summary>
+        private async Task CheckLostTailAsync()
+        {
+            var node = Cluster[AnyNode()];
+            node.Crash(powerLoss: false);
+            Cluster.Losses.OnMachineLost(AnyNode(), isDamaged: true);
+            var segment = DataFiles.Files(node.Machine.Disk, $"{SimulatedBroker.DataDirectory}/{Topic}-0", ".log")[^1];
+            using (var file = node.Machine.Disk.Open(segment, DiskOpen.Existing))
+                file.SetLength(Random.NextInt64(file.Length));
+            node.WasDamaged = true;
+            _ = node.Launch();
+            ForgetProducer();
+            var jobs = new List<TextRecord>();
+            for (var batches = Random.Next(1, 20); batches > 0; batches--)
+                jobs.AddRange(await AddJobsAsync(PartitionsOf(Topic)[0]));
+            for (var end = World.Now + TimeSpan.FromMinutes(1); jobs.Find(job => !ledger.WasDelivered(job)) is { } missed; await Delay(500))
+            {
+                if (World.Now > end)
+                    throw World.Fail($"record {missed.Value} was skipped after the log had lost its tail");
+            }
         }
 
         private async Task<bool> IsDrainedAsync()

@@ -6,7 +6,7 @@ namespace LogCluster.Simulation.Queues;
 
 /// <summary>
 /// A member of a share group. It accepts, releases, rejects and forgets records, and sometimes acknowledges just as its lock ends. It stays
-/// with a leader until that one fails it.
+/// with a leader until that one fails it. A flawless one accepts everything in time.
 /// </summary>
 internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, string name) : PatientClient(workload, name)
 {
@@ -45,12 +45,13 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
                 await Delay(
                     Random.Next(20) switch
                     {
+                        _ when ledger.HasFlawlessWorkers => Random.Next(400),
                         0 => QueueLedger.LockMs - Random.Next(30),
                         1 => QueueLedger.LockMs + Random.Next(900),
                         _ => Random.Next(150),
                     }
                 );
-                held?.RemoveAll(_ => Random.Next(30) == 0);
+                held?.RemoveAll(_ => !ledger.HasFlawlessWorkers && Random.Next(30) == 0);
             }
         }
         catch (IOException)
@@ -68,6 +69,7 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
             delivery.Decide(
                 Random.Next(4) switch
                 {
+                    _ when ledger.HasFlawlessWorkers => AcknowledgeType.Accept,
                     0 => AcknowledgeType.Reject,
                     1 => AcknowledgeType.Release,
                     _ => AcknowledgeType.Accept,
@@ -102,7 +104,7 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
             from record in TextRecord.Read(data.Records.Memory.Span, id.Partition)
             from range in data.AcquiredRecords
             where range.FirstOffset <= record.Offset && record.Offset <= range.LastOffset
-            select new Delivery(record, range.DeliveryCount, askedAt, World.Now)
+            select new Delivery(Name, record, range.DeliveryCount, askedAt, World.Now)
         ).ToList();
         acquired.ForEach(ledger.Add);
         World.Trace(

@@ -6,9 +6,9 @@ namespace LogCluster.Simulation.Queues;
 /// <summary>A record whose key, value and headers are text. Null reads as empty.</summary>
 public sealed record TextRecord(string Key, string Value, params (string Key, string Value)[] Headers)
 {
-    public int Partition { get; private init; }
+    public int Partition { get; internal init; }
 
-    public long Offset { get; private init; }
+    public long Offset { get; internal init; }
 
     public long TimestampMs { get; private init; }
 
