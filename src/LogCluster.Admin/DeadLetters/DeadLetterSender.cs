@@ -62,7 +62,7 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
             .OwnHeaders.Where(header => header.Key != QueueHeaders.RedriveOf)
             .Select(header => RecordHeader.Of(header.Key, header.Value));
         producer.Append(
-            cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            cluster.Time.WallClockMs(),
             letter.Record.Key,
             letter.Record.Value,
             [.. headers, RecordHeader.OfText(QueueHeaders.RedriveOf, letter.Record.Address)]

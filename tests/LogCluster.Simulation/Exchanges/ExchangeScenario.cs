@@ -74,6 +74,7 @@ public static class ExchangeScenario
             while (!changing.IsCompleted)
                 await Delay(100);
             await ConfigureAsync(ConfigResource.TopicType, "dead", ("max.message.bytes", 1_000_000));
+            await SqueezeAsync(id);
             await DrainAsync(id);
             await CheckCopiesAsync(backlog);
             var dead = await ReadAllAsync("dead");
@@ -234,6 +235,26 @@ public static class ExchangeScenario
                 TopicData = [new() { TopicId = id.TopicId, PartitionData = [new() { Records = records }] }],
             };
             await RepeatAsync(() => LeaderOf(id), request, version: 13, _ => ErrorCode.None);
+        }
+
+        /// <summary>Lowers the limit of a target for good, in the middle of a burst.</summary>
+        private async Task SqueezeAsync(TopicIdPartition id)
+        {
+            await ConfigureAsync(ConfigResource.TopicType, "plain", ("max.message.bytes", 3 * RestlessOperator.LowestLimitBytes));
+            for (var batch = 0; batch < 3; batch++)
+            {
+                var burst = Enumerable
+                    .Range(ledger.Sent.Count, 30)
+                    .Select(number => new SentMessage("key.0", $"{number}", NowMs, Order: 0))
+                    .ToList();
+                ledger.Sent.AddRange(burst);
+                await ProduceAsync(
+                    id,
+                    burst.ConvertAll(sent => new TextRecord(sent.Key, sent.Value, (QueueHeaders.MessageId, sent.Value)))
+                );
+            }
+
+            await ConfigureAsync(ConfigResource.TopicType, "plain", ("max.message.bytes", RestlessOperator.LowestLimitBytes));
         }
 
         private async Task DrainAsync(TopicIdPartition id)

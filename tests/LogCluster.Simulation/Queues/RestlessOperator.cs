@@ -12,6 +12,8 @@ internal sealed class RestlessOperator(ClusterWorkload workload, string[] source
     /// <summary>The values of max.message.bytes of a target. A record without padding fits the lowest.</summary>
     private static readonly int[] Limits = [700, 1_400, 2_100];
 
+    public static int LowestLimitBytes => Limits[0];
+
     /// <summary>Pads a record with noise, so that it lies near one of the limits, with or without compression.</summary>
     public static TextRecord NearALimit(TextRecord record, Random random) =>
         Pad(
@@ -42,7 +44,7 @@ internal sealed class RestlessOperator(ClusterWorkload workload, string[] source
         }
 
         foreach (var topic in targets)
-            await ConfigureAsync(ConfigResource.TopicType, topic, ("max.message.bytes", Limits[0]));
+            await ConfigureAsync(ConfigResource.TopicType, topic, ("max.message.bytes", LowestLimitBytes));
     }
 
     private static TextRecord Pad(TextRecord record, string padding) => record with { Headers = [.. record.Headers, (Padding, padding)] };
