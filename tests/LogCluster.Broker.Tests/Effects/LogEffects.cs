@@ -123,6 +123,8 @@ internal static class LogEffects
     private static async Task<object> ForgetsProducerAsync(Trial trial)
     {
         Assert.Equal(ErrorCode.None, await ErrorOfAsync(trial, Batches.Idempotent(producerId: trial.NowMs, 0, 0, "a")));
+        // A step of the clock ends the grace after a start only once maintenance knows the producer.
+        await trial.WaitAsync(2);
         trial.Skip(hours: 2);
         await trial.WaitAsync(5);
         var request = new DescribeProducersRequest { Topics = [new() { Name = Trial.Topic, PartitionIndexes = [0] }] };
