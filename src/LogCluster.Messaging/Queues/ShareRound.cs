@@ -56,7 +56,7 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>The group's rate has stopped the last attempt. No monitor announces tokens, so the round polls.</summary>
     private bool _lacksTokens;
 
-    /// <summary>Nothing may be acknowledged or acquired any more, because nobody would wait until it is stored.</summary>
+    /// <summary>Nothing may be acknowledged or acquired any more, because the response would not wait for its write.</summary>
     private bool _isCompleting;
 
     internal ShareRound(RecordContext node, ShareSessions sessions, MetadataCache metadata, Client client, ShareSession session)

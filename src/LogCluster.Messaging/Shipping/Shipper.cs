@@ -205,7 +205,7 @@ public class ShippingRules
     /// <summary>A record leaves its source only after the target has committed it.</summary>
     public virtual bool IsDelivered(ErrorCode result) => result == ErrorCode.None;
 
-    /// <summary>A batch that the target refuses would fail for ever, so its records must be planned again.</summary>
+    /// <summary>A batch that the target refuses would always fail, so its records must be planned again.</summary>
     public virtual bool GivesBack(ErrorCode result) => result.RefusesRecords();
 
     /// <summary>A record may have fitted its source only because it was compressed.</summary>
