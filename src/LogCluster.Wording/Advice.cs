@@ -25,6 +25,7 @@ public static class Advice
                         + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
                 AdminFault.FanOutBroken => $"{e.Message} End it with --cancel.",
                 AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups hold",
+                AdminFault.PositionUnknown => $"{e.Message} Say where it is to go on: logctl groups hold --uncommitted earliest, or latest",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
                 AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",

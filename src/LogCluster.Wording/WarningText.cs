@@ -18,6 +18,9 @@ public static class WarningText
                 $"The group skips {Units.Count(w.SkippedCount, "record")}, and reads {Units.Count(w.RepeatedCount, "record")} again.",
             PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
                 + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}.",
+            PlanWarning.MovedSinceChange =>
+                "The group has moved since then. It has read on, or a tool such as kafkajs has reset it as a member. "
+                    + "The undo discards that, too.",
             PlanWarning.NeverHadMembers => "Note: this group never had members. Consumers that assign partitions themselves go on reading.",
             PlanWarning.RecordsDeleted w =>
                 $"This deletes up to {Units.Count(w.Count, "record")} in {Units.Count(w.PartitionCount, "partition")}."

@@ -119,26 +119,42 @@ public sealed class CommitClient(Cluster cluster)
     /// <summary>
     /// Commits as a member of a generation. Without a member id, the coordinator takes it only from an empty or a held group.
     /// </summary>
-    public async Task<ErrorCode> TryCommitAsync(
+    public Task<ErrorCode> TryCommitAsync(
         string group,
         IReadOnlyDictionary<TopicPartition, GroupOffset> offsets,
         string memberId = "",
         int generation = -1
-    )
+    ) =>
+        TrySendAsync(
+            new()
+            {
+                GroupId = group,
+                MemberId = memberId,
+                GenerationIdOrMemberEpoch = generation,
+                IsReset = memberId.Length == 0,
+            },
+            offsets
+        );
+
+    /// <summary>Commits these offsets where the group has none, although it has members. Only LogCluster allows that.</summary>
+    internal async Task FillGapsAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets)
+    {
+        var error = await TrySendAsync(
+            new() { GroupId = group, FillsGapsOnly = true },
+            offsets.ToDictionary(entry => entry.Key, entry => new GroupOffset(entry.Value, -1, null))
+        );
+        error.ThrowIfError($"The first offsets of group {group}");
+    }
+
+    private async Task<ErrorCode> TrySendAsync(OffsetCommitRequest request, IReadOnlyDictionary<TopicPartition, GroupOffset> offsets)
     {
         if (offsets.Count == 0)
             return ErrorCode.None;
-        var request = new OffsetCommitRequest
-        {
-            GroupId = group,
-            MemberId = memberId,
-            GenerationIdOrMemberEpoch = generation,
-        };
         foreach (var (topic, indexes) in offsets.Keys.ByTopic())
             request.Topics.Add(
                 new() { Name = topic, Partitions = indexes.ConvertAll(index => CommitOf(index, offsets[new(topic, index)])) }
             );
-        return await cluster.Coordinators.CallAsync(group, async coordinator =>
+        return await cluster.Coordinators.CallAsync(request.GroupId, async coordinator =>
         {
             using var response = await coordinator.SendAsync(request, VersionMax);
             var errors = response.Body.Topics.SelectMany(topic => topic.Partitions).Select(partition => partition.ErrorCode);

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Positions;
+using LogCluster.Core;
 
 namespace LogCluster.Admin.Operations;
 
@@ -6,13 +7,18 @@ namespace LogCluster.Admin.Operations;
 public sealed class GroupHold(AdminClient admin, string group)
 {
     /// <param name="isHeld">The state that the group is to have.</param>
-    public async Task<HoldPlan> PlanAsync(bool isHeld)
+    /// <param name="uncommitted">Where the group is in partitions that have records and no commit. Without it such a hold is refused.</param>
+    public async Task<HoldPlan> PlanAsync(bool isHeld, OffsetPosition? uncommitted = null)
     {
         if (isHeld)
-            return new(
-                isHeld,
-                await admin.Holds.RequireHoldableAsync(group) is { ProtocolType: "" } ? [new PlanWarning.NeverHadMembers()] : []
-            );
+        {
+            var neverHadMembers = await admin.Holds.RequireHoldableAsync(group) is { ProtocolType: "" };
+            return new(isHeld, neverHadMembers ? [new PlanWarning.NeverHadMembers()] : [])
+            {
+                FirstCommits = await new FirstCommits(admin, group).PlanAsync(_ => uncommitted),
+            };
+        }
+
         await admin.Holds.RequireLogClusterAsync(group);
         await BacklogFanOut.RequireNoneAsync(admin, group);
         return new(isHeld, []);
@@ -23,10 +29,15 @@ public sealed class GroupHold(AdminClient admin, string group)
     {
         if (!plan.IsHeld)
             return await admin.Holds.ReleaseAsync(group);
+        await admin.Commits.FillGapsAsync(group, plan.FirstCommits);
         await admin.Holds.HoldAsync(group);
         return true;
     }
 }
 
 /// <summary>Whether a group is to be held or released.</summary>
-public sealed record HoldPlan(bool IsHeld, IReadOnlyList<PlanWarning> Warnings);
+public sealed record HoldPlan(bool IsHeld, IReadOnlyList<PlanWarning> Warnings)
+{
+    /// <summary>The offsets for partitions without a commit.</summary>
+    internal Dictionary<TopicPartition, long> FirstCommits { get; init; } = [];
+}

@@ -19,7 +19,11 @@ public sealed class OffsetUndo(AdminClient admin, string group)
             group,
             change.Moves.Select(move => OffsetMove.Between(committed, move.Partition, move.From))
         );
-        return new(change, plan with { Warnings = [new PlanWarning.ChangeUndone(change), .. plan.Warnings] });
+        var hasMoved =
+            change.Moves.Zip(plan.Moves).Any(pair => pair.First.To != pair.Second.From)
+            || committed.Values.Any(offset => offset.CommittedAtMs > change.TimeMs);
+        PlanWarning[] moved = hasMoved ? [new PlanWarning.MovedSinceChange()] : [];
+        return new(change, plan with { Warnings = [new PlanWarning.ChangeUndone(change), .. moved, .. plan.Warnings] });
     }
 
     /// <summary>Restores the former offsets with their metadata, and deletes those that did not exist.</summary>

@@ -15,6 +15,9 @@ public abstract record PlanWarning
 
     public sealed record ChangeUndone(OffsetChange Change) : PlanWarning;
 
+    /// <summary>The group has left the offsets of the change to be undone: by reading on, or by a reset that looked like that.</summary>
+    public sealed record MovedSinceChange : PlanWarning;
+
     public sealed record NeverHadMembers : PlanWarning;
 
     /// <param name="IsPartial">Some leaders do not respond, so their records are not counted.</param>

@@ -98,6 +98,8 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             || await admin.Configs.ReadAsync(ResourceName.Topic(Target), "retention.ms") != "-1"
         )
             throw new AdminException($"Topic {Target} exists with other settings. Stop its consumers, and delete it first.");
+        var firstCommits = await new FirstCommits(admin, group).PlanAsync(name => name == topic ? new OffsetPosition.Earliest() : null);
+        await admin.Commits.FillGapsAsync(group, firstCommits);
         await admin.Holds.HoldAsync(group);
         // Otherwise consumers with auto.offset.reset=latest would skip the backlog.
         await admin.Holds.RequireChangeableAsync(Target);

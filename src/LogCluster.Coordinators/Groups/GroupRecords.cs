@@ -25,6 +25,7 @@ internal static class GroupRecords
             LeaderEpoch = offset.LeaderEpoch.Value,
             Metadata = offset.Metadata,
             CommitTimestamp = offset.CommitTimestampMs,
+            ReplacedUnderHold = offset.ReplacedUnderHold ?? -1,
         };
         var version = OffsetCommitVersion;
         if (offset.ExpireTimestampMs is { } expireMs)

@@ -7,7 +7,6 @@ using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
-using LogCluster.Rules;
 using LogCluster.Security.Sasl;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.Extensions.Logging;
@@ -94,7 +93,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         new(
             _network,
             TimeProvider.System,
-            ToolClientIds.Console,
+            "console",
             [_node.Authentication.ReachableAddressOf(listener.Name, listener.Address)],
             CallTimeout
         )

@@ -28,6 +28,7 @@ internal static class LoggedState
         nameof(ClassicMember.PendingSync),
         nameof(ClassicMember.Session),
         "PendingMembers",
+        nameof(CommittedOffset.IsFetched),
         nameof(ModernGroup.Activity),
         nameof(ConsumerGroup.Resolver),
         nameof(ShareGroup.Changes),

@@ -51,7 +51,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     public static ClusterAccess AccessTo(ClusterTarget target, TimeSpan timeout)
     {
         var network = new PortableNetwork(new TcpNetworkOptions { FrameBytesMax = int.MaxValue / 2 });
-        return new ClusterAccess(network, TimeProvider.System, ToolClientIds.Logctl, target.Addresses, timeout)
+        return new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
         {
             Dialer = target.ReadSecurity().Over(network),
         };

@@ -319,11 +319,20 @@ internal static class GroupsHoldCommand
     private static LogctlCommand Create(CommonOptions common, string verb, string description)
     {
         var name = GroupArgument.One();
-        return new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name }.WithChange(common, async context =>
+        var uncommitted = Parameter.WithValue<string?>(
+            "--uncommitted",
+            "WHERE",
+            "Where the group goes on in partitions that have records but no commit: earliest, or latest for their present end."
+        );
+        var command = new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name };
+        if (verb == "hold")
+            command.Options.Add(uncommitted);
+        return command.WithChange(common, async context =>
         {
             var group = context.Get(name);
             var hold = new GroupHold(context.Admin, group);
-            var plan = await hold.PlanAsync(isHeld: verb == "hold");
+            var position = context.Get(uncommitted) is { } typed ? TypedPosition.Parse(uncommitted.Name, typed) : null;
+            var plan = await hold.PlanAsync(isHeld: verb == "hold", position);
             var hasChanged = await hold.ApplyAsync(plan);
             context.Warn(plan.Warnings);
             var outcome =

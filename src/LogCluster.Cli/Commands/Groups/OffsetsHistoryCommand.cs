@@ -1,3 +1,4 @@
+using System.CommandLine;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Positions;
 using LogCluster.Cli.Commands.Common;
@@ -65,6 +66,7 @@ internal static class OffsetsUndoCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
+        var evenIfMoved = new Option<bool>("--even-if-moved") { Description = "Also if the group has committed other offsets since." };
         return new LogctlCommand(
             "undo",
             "Takes back the last reset or deletion of offsets, or of the whole group. A second undo takes back the first.",
@@ -73,11 +75,17 @@ internal static class OffsetsUndoCommand
         )
         {
             name,
+            evenIfMoved,
             execute,
         }.WithChange(common, async context =>
         {
             var undo = new OffsetUndo(context.Admin, context.Get(name));
             var plan = await undo.PlanAsync(expectedTimeMs: null, context.Cancellation);
+            if (context.Get(execute) && !context.Get(evenIfMoved) && plan.Offsets.Warnings.Contains(new PlanWarning.MovedSinceChange()))
+                throw new LogctlException(
+                    $"The group has moved since its last known reset, of {TimeText.ToIso(plan.Change.TimeMs)}, so that may not be the one you mean. "
+                        + "See: logctl offsets history. To take it back all the same, add --even-if-moved."
+                );
             if (context.Get(execute))
                 await undo.ApplyAsync(plan);
             OffsetsResetCommand.Show(context, execute, plan.Offsets);

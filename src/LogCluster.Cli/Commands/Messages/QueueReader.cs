@@ -36,6 +36,11 @@ internal static class QueueReader
 
         if (printed == 0)
             CommandContext.Errors.WriteLine("No records.");
+        else if (verdict == AcknowledgeType.Release)
+            CommandContext.Errors.WriteLine(
+                $"Warning: this cost each of the {printed} records an attempt. After share.delivery.count.limit attempts, by default 5, "
+                    + "no worker gets a record any more. To look only, omit --share-group."
+            );
         else if (!context.IsGiven(options.Ack))
             CommandContext.Errors.WriteLine($"Accepted {printed} records, so no worker gets them. To look only, omit --share-group.");
     }

@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.GroupRecords;
-using LogCluster.Rules;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
@@ -29,18 +28,29 @@ internal static class OffsetCommits
                 (topic, partition) => (topic.Name, new TopicIdPartition(topic.TopicId, partition.PartitionIndex))
             )
         );
-        if (commit.Validate(entry?.Group, decision) is var error and not ErrorCode.None)
+        var error = commit.Validate(entry?.Group, decision);
+        if (error != ErrorCode.None && !(error == ErrorCode.UnknownMemberId && commit.IsAnonymous && request.FillsGapsOnly))
             return Rejected(request, error);
         entry?.Group?.OnCommitted(request.MemberId, decision);
         if (entry?.Group is not { } group)
             decision.Requester?.Audit($"created group/{request.GroupId}");
-        else if (commit.IsAnonymous)
+        else if (commit.IsAnonymous && !request.FillsGapsOnly)
             RecordIfReset(group, entry.Offsets, request, decision);
-        return Respond(request, (topic, partition) => Commit(request, topic, partition, decision));
+        var fence = new HoldFence(entry, request.MemberId, decision);
+        return Respond(request, (topic, partition) =>
+        {
+            var id = new TopicPartition(topic.Name, partition.PartitionIndex);
+            if (request.FillsGapsOnly && entry?.Offsets.Find(id.Topic, id.Partition) is { Offset: >= 0 })
+                return ErrorCode.None;
+            // A stale commit gets no error, because that would end most applications.
+            if (!commit.IsAnonymous && fence.IsStale(id, partition.CommittedOffset))
+                return ErrorCode.None;
+            return Commit(request, topic, partition, fence.ReplacedIn(id), decision);
+        });
     }
 
     /// <summary>
-    /// Records a non-member's commit as a reset if a tool sent it, it moves backwards, or the group has had members since the last commit.
+    /// Records a non-member's commit as a reset if it says so, it moves backwards, or the group has had members since the last commit.
     /// Consumers that assign partitions themselves send the same request, but only move forwards, in a group without members.
     /// </summary>
     private static void RecordIfReset(Group group, OffsetTable offsets, OffsetCommitRequest request, GroupDecisionBuilder decision)
@@ -61,7 +71,7 @@ internal static class OffsetCommits
         if (
             moves.Count == 0
             || decision.Requester is not { } requester
-            || !(ToolClientIds.Contains(requester.ClientId) || moves.Exists(move => move.To < move.From || HadMembersSince(move)))
+            || !(request.IsReset || !group.IsEmpty || moves.Exists(move => move.To < move.From || HadMembersSince(move)))
         )
             return;
         decision.Table.Resets.Write(group.Id, moves, decision);
@@ -80,6 +90,7 @@ internal static class OffsetCommits
         OffsetCommitRequest request,
         OffsetCommitRequest.OffsetCommitRequestTopic topic,
         OffsetCommitRequest.OffsetCommitRequestPartition partition,
+        long? replacedUnderHold,
         GroupDecisionBuilder decision
     )
     {
@@ -96,7 +107,10 @@ internal static class OffsetCommits
             decision.NowMs,
             expireMs,
             topic.TopicId
-        );
+        )
+        {
+            ReplacedUnderHold = replacedUnderHold,
+        };
         decision.Write(GroupRecords.Offset(request.GroupId, topic.Name, partition.PartitionIndex, offset));
         return ErrorCode.None;
     }

@@ -20,7 +20,7 @@ internal static class OffsetFetches
         bool requireStable
     )
     {
-        var reading = new Reading(groupId, entry, pending, requireStable);
+        var reading = new Reading(groupId, entry, pending, requireStable, IsByPartition: topics is not null);
         var found = topics is not null
             ? topics.Select(topic => reading.Topic(topic.Name, topic.TopicId, topic.PartitionIndexes))
             : entry?.Offsets.Topics.Select(topic =>
@@ -34,7 +34,7 @@ internal static class OffsetFetches
     private static Uuid LatestId(IEnumerable<KeyValuePair<int, CommittedOffset>> offsets) =>
         offsets.MaxBy(offset => offset.Value.RecordOffset).Value.TopicId;
 
-    private sealed record Reading(string GroupId, GroupEntry? Entry, PendingOffsets Pending, bool RequireStable)
+    private sealed record Reading(string GroupId, GroupEntry? Entry, PendingOffsets Pending, bool RequireStable, bool IsByPartition)
     {
         public OffsetFetchResponse.OffsetFetchResponseTopics Topic(string name, Uuid id, IEnumerable<int> partitions) =>
             new()
@@ -58,6 +58,7 @@ internal static class OffsetFetches
             }
             else if (Entry?.Offsets.Find(topic, partition) is { } committed && !committed.BelongsToOtherTopic(id))
             {
+                committed.IsFetched |= IsByPartition;
                 result.CommittedOffset = committed.Offset;
                 result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
                 result.Metadata = committed.Metadata;

@@ -36,6 +36,15 @@ internal static class TransactionalCommits
         );
         if (refusal == ErrorCode.None)
             refusal = commit.Validate(entry?.Group, decision);
+        // Unlike a plain commit, a stale one cannot be dropped here: its transaction would commit records without their offsets.
+        var fence = new HoldFence(entry, request.MemberId, decision);
+        if (
+            refusal == ErrorCode.None
+            && request.Topics.Exists(topic =>
+                topic.Partitions.Exists(partition => fence.IsStale(new(topic.Name, partition.PartitionIndex), partition.CommittedOffset))
+            )
+        )
+            refusal = ErrorCode.IllegalGeneration;
         return refusal == ErrorCode.None
             ? Respond(request, partition => Commit(request, partition.Topic, partition.Offset, topicIdOf, decision))
             : Rejected(request, refusal);

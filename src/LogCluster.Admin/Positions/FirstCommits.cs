@@ -1,0 +1,57 @@
+using LogCluster.Core;
+
+namespace LogCluster.Admin.Positions;
+
+/// <summary>
+/// Gives each partition that a group reads a commit before the group is held. A member that gets a partition without one back begins at its
+/// <c>auto.offset.reset</c>, by default the end, and so skips all that was written during the hold.
+/// </summary>
+internal sealed class FirstCommits(AdminClient admin, string group)
+{
+    /// <summary>A member that has just begun commits by itself within this time: twice the default of auto.commit.interval.ms.</summary>
+    private static readonly TimeSpan FirstCommitTimeMax = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// Finds the offsets to commit. In an empty partition that is its start. Elsewhere only the member knows where it is, so this throws
+    /// <see cref="AdminException"/> unless the caller says it.
+    /// </summary>
+    /// <param name="positionIn">Where the group is in a topic that has records and no commit; null if the caller does not know.</param>
+    public async Task<Dictionary<TopicPartition, long>> PlanAsync(Func<string, OffsetPosition?> positionIn)
+    {
+        using var notice = admin.Cluster.Waits.Begin(() => $"the first commits of {group}");
+        for (var delay = new RetryDelay(admin.Cluster.Time, FirstCommitTimeMax); ; await delay.WaitAsync())
+        {
+            if (await FindUncommittedAsync() is not [_, ..] uncommitted)
+                return [];
+            var logs = await admin.Records.OpenAsync(uncommitted, isCommittedOnly: false);
+            var offsets = uncommitted.Where(id => logs.Positions[id] == logs.Ends[id]).ToDictionary(id => id, id => logs.Ends[id]);
+            foreach (
+                var alike in uncommitted.Except(offsets.Keys).ToLookup(id => positionIn(id.Topic)).Where(alike => alike.Key is not null)
+            )
+            {
+                foreach (var (id, offset) in await alike.Key!.ResolveAsync(admin.Offsets, [.. alike]))
+                    offsets[id] = offset;
+            }
+
+            if (offsets.Count == uncommitted.Count)
+                return offsets;
+            if (delay.IsOver)
+                throw new AdminException(
+                    $"Group {group} has no commit for {Excerpt.OfNames([.. uncommitted.Except(offsets.Keys).Select(id => $"{id}")])}, "
+                        + "so it could skip records there after a hold.",
+                    AdminFault.PositionUnknown
+                );
+        }
+    }
+
+    private async Task<List<TopicPartition>> FindUncommittedAsync()
+    {
+        if (await admin.Groups.DescribeAsync(group) is not { IsActive: true, IsQueue: false } description)
+            return [];
+        var committed = await admin.Commits.FetchAsync(group);
+        var assigned = description.Members.SelectMany(member => member.Partitions ?? []).ToList();
+        // During a rebalance the members show fewer partitions than they read, or none.
+        var topics = (assigned.Count > 0 ? assigned : [.. committed.Keys]).Select(id => id.Topic).Distinct(StringComparer.Ordinal);
+        return [.. (await admin.Cluster.DescribeAsync(topics)).Topics.Values.SelectMany(topic => topic.Ids).Except(committed.Keys)];
+    }
+}
