@@ -1,10 +1,10 @@
-using System.IO.Hashing;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
+using LogCluster.Rules;
 
 namespace LogCluster.Admin.Search;
 
@@ -25,10 +25,7 @@ public sealed class RecordSearch
 
     /// <summary>Where the default partitioners of Java (murmur2) and of librdkafka (CRC-32) put a key.</summary>
     public static List<TopicPartition> PartitionsOf(TopicInfo topic, byte[] key) =>
-        topic.Ids.FindAll(id =>
-            id.Partition == Partitioner.ForKey(key, topic.Partitions.Count)
-            || id.Partition == Crc32.HashToUInt32(key) % topic.Partitions.Count
-        );
+        [.. UsualPartitions.Of(key, topic.Partitions.Count).Order().Select(partition => new TopicPartition(topic.Name, partition))];
 
     /// <summary>Opens a search, which includes open and aborted transactions. Null positions mean the start and the end.</summary>
     public static async Task<RecordSearch> OpenAsync(

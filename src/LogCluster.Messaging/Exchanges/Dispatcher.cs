@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
@@ -21,6 +22,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
+/// Another client library may have put the same key into another partition. <see cref="Relays"/> says how the two work together.
 /// </summary>
 internal sealed class Dispatcher
 {
@@ -28,7 +30,7 @@ internal sealed class Dispatcher
     private readonly MessageSchedule _schedule;
     private readonly IOutboxes _outboxes;
 
-    /// <summary>Maps the hash of each identity in the deduplication window to the time of its append.</summary>
+    /// <summary>Maps the hash of each identity in the deduplication window to its <see cref="Sighting"/>.</summary>
     private readonly SortedTree _seen;
 
     /// <summary>The messages that wait for a change of the routes, under the key (serial, 0).</summary>
@@ -43,7 +45,7 @@ internal sealed class Dispatcher
         _outboxes = outboxes;
         _unroutable = exchange.Store.Tree("unroutable");
         _seen = exchange.Store.Tree("seen", isHashed: true);
-        _seen.IsObsolete = entry => _lastAppendMs - MessageIds.DecodeTime(entry.Value) >= Settings.DeduplicationWindowMs;
+        _seen.IsObsolete = entry => _lastAppendMs - Sighting.Decode(entry.Value).DueMs >= Settings.DeduplicationWindowMs;
     }
 
     public IEnumerable<ExchangeMessage> Unroutable => _unroutable.All().Select(entry => ExchangeMessages.Decode(entry.Value));
@@ -56,13 +58,23 @@ internal sealed class Dispatcher
     public bool TryAccept(ExchangeMessage message, long appendedMs)
     {
         _lastAppendMs = appendedMs;
+        Relays.Unwrap(message, _exchange.Id.Topic);
         if (ActionOf(message, appendedMs) is not { } action)
             return true;
-        if (action != ExchangeAction.Send && message.Id is { } id)
+        if (message.IsRelayed())
+            return TryAcceptRelayed(message, action, appendedMs);
+        if (MayHaveOtherPartition(message))
+            message.AppendedMs = appendedMs;
+        if (action != ExchangeAction.Send)
         {
-            var isDone = TryApplyToPending(id, action, appendedMs);
+            var (isDone, hasMatched) = ApplyToPending(message, action, appendedMs);
             if (!isDone)
                 return false;
+            if (!hasMatched && action is not (ExchangeAction.Replace or ExchangeAction.Prepare))
+                _exchange.Count(ExchangeOutcome.Unmatched);
+            // An id names one prepared message, but any number of delayed ones.
+            if (action is ExchangeAction.Cancel or ExchangeAction.Replace || (!hasMatched && action != ExchangeAction.Prepare))
+                RelayInstruction(message, action);
         }
 
         switch (action)
@@ -94,7 +106,7 @@ internal sealed class Dispatcher
                 continue;
             }
 
-            Route(message.Cron is null ? message : message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
+            RouteOrRelay(message.Cron is null ? message : message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
             // The times that were missed during an outage count as one.
             var afterMs = Math.Max(message.DueMs, _exchange.NowMs);
             if (message.Cron is { } cron && InstructionReader.NextOccurrenceMs(cron, afterMs) is { } nextMs)
@@ -140,14 +152,74 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Commits or removes the pending messages with this id. False if the turn was too short for all of them.</summary>
-    private bool TryApplyToPending(ReadOnlyMemory<byte> id, ExchangeAction action, long appendedMs)
+    private bool MayHaveOtherPartition(ExchangeMessage message) =>
+        _exchange.Instructions.PartitionCount > 1 && message is { Id: not null, Key.Length: > 0 };
+
+    private void RelayInstruction(ExchangeMessage instruction, ExchangeAction action)
     {
+        if (!MayHaveOtherPartition(instruction))
+            return;
+        var (own, replaces) = (_exchange.Id.Partition, action == ExchangeAction.Replace);
+        foreach (var partition in UsualPartitions.Of(instruction.Key!.Value.Span, _exchange.Instructions.PartitionCount).Except([own]))
+        {
+            // Two replacements of the same millisecond must not cancel each other, so that of the higher partition wins.
+            var upToMs = instruction.AppendedMs - (replaces && partition > own ? 1 : 0);
+            var relay = Relays.Instruction(
+                instruction,
+                replaces ? ExchangeAction.Cancel : action,
+                upToMs,
+                partition,
+                _exchange.Instructions
+            );
+            _outboxes.Add(relay, _exchange.Id.Topic);
+        }
+    }
+
+    /// <summary>A relay never enters the schedule, and is never relayed again.</summary>
+    private bool TryAcceptRelayed(ExchangeMessage relay, ExchangeAction action, long appendedMs)
+    {
+        if (action is ExchangeAction.Cancel or ExchangeAction.Commit or ExchangeAction.Rollback)
+            return ApplyToPending(relay, action, appendedMs).IsDone;
+        // Its own partition has judged it against the earlier messages from there, and knows which of them were cancelled.
+        if (
+            action != ExchangeAction.Replace
+            && FindSighting(relay) is { } seen
+            && seen.RelayedFrom != relay.RelayedFrom
+            && _exchange.Rules.IsDuplicate(Math.Abs(relay.AppendedMs - seen.AppendedMs), Settings.DeduplicationWindowMs)
+        )
+        {
+            _exchange.Count(ExchangeOutcome.Duplicate);
+            return true;
+        }
+
+        Remember(relay, Math.Min(relay.AppendedMs, appendedMs));
+        Route(relay);
+        return true;
+    }
+
+    private void RouteOrRelay(ExchangeMessage message)
+    {
+        if (
+            Settings.DeduplicationWindowMs > 0
+            && MayHaveOtherPartition(message)
+            && Partitioner.ForKey(message.Key!.Value.Span, _exchange.Instructions.PartitionCount) != _exchange.Id.Partition
+        )
+            _outboxes.Add(Relays.Delivery(message), _exchange.Id.Topic);
+        else
+            Route(message);
+    }
+
+    /// <summary>Commits or removes the pending messages with the instruction's id. The turn may be too short for all of them.</summary>
+    private (bool IsDone, bool HasMatched) ApplyToPending(ExchangeMessage instruction, ExchangeAction action, long appendedMs)
+    {
+        if (instruction.Id is not { } id)
+            return (true, false);
+        var named = _schedule.Find(id).Where(found => !instruction.IsRelayed() || Relays.Concerns(instruction, found.Message));
         var takesAll = action is ExchangeAction.Cancel or ExchangeAction.Replace;
         var earlier = new List<Scheduled>();
         long room = ExchangeContext.TurnBytes;
         var isDone = true;
-        foreach (var found in _schedule.Find(id).Where(found => takesAll || found.Message.State() != MessageState.Deliverable))
+        foreach (var found in named.Where(found => takesAll || found.Message.State() != MessageState.Deliverable))
         {
             isDone = room > 0;
             if (!isDone)
@@ -156,8 +228,6 @@ internal sealed class Dispatcher
             room -= found.SizeBytes;
         }
 
-        if (earlier.Count == 0 && action is not (ExchangeAction.Replace or ExchangeAction.Prepare))
-            _exchange.Count(ExchangeOutcome.Unmatched);
         foreach (var found in earlier)
         {
             _schedule.Remove(found);
@@ -175,16 +245,12 @@ internal sealed class Dispatcher
             _exchange.Count(ExchangeOutcome.Cancelled);
         }
 
-        return isDone;
+        return (isDone, earlier.Count > 0);
     }
 
     private void AcceptUnlessDuplicate(ExchangeMessage message, long appendedMs)
     {
-        if (
-            IdentityOf(message) is { } identity
-            && _seen.Find(identity) is { } seen
-            && _exchange.Rules.IsDuplicate(appendedMs - MessageIds.DecodeTime(seen), Settings.DeduplicationWindowMs)
-        )
+        if (FindSighting(message) is { } seen && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs))
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
             return;
@@ -197,8 +263,14 @@ internal sealed class Dispatcher
     private void Remember(ExchangeMessage message, long appendedMs)
     {
         if (IdentityOf(message) is { } identity)
-            _seen.Put(identity, MessageIds.EncodeTime(appendedMs));
+        {
+            var dueMs = MayHaveOtherPartition(message) ? Math.Max(appendedMs, message.DueMs) : appendedMs;
+            _seen.Put(identity, new Sighting(appendedMs, dueMs, message.RelayedFrom).Encode());
+        }
     }
+
+    private Sighting? FindSighting(ExchangeMessage message) =>
+        IdentityOf(message) is { } identity && _seen.Find(identity) is { } seen ? Sighting.Decode(seen) : null;
 
     private StoreKey? IdentityOf(ExchangeMessage message) =>
         Settings.DeduplicationWindowMs > 0 && message.Id is not null ? MessageIds.KeyOf(_exchange.Instructions.IdentityOf(message)) : null;
@@ -214,7 +286,7 @@ internal sealed class Dispatcher
         }
         else
         {
-            Route(message);
+            RouteOrRelay(message);
         }
     }
 
@@ -253,6 +325,26 @@ internal sealed class Dispatcher
         }
 
         _schedule.Add(message, _exchange.NowMs + Settings.CheckIntervalMs);
+    }
+}
+
+/// <summary>The last message with an identity that a partition has let pass.</summary>
+/// <param name="DueMs">The sighting stays for a window beyond this time, because duplicates from other partitions arrive when they are due.</param>
+/// <param name="RelayedFrom">The partition of its append; -1 for this one.</param>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct Sighting(long AppendedMs, long DueMs, int RelayedFrom)
+{
+    /// <summary>Three numbers of eight bytes; only the first if the others add nothing.</summary>
+    public byte[] Encode() =>
+        DueMs == AppendedMs && RelayedFrom < 0
+            ? MessageIds.EncodeTime(AppendedMs)
+            : [.. MessageIds.EncodeTime(AppendedMs), .. MessageIds.EncodeTime(DueMs), .. MessageIds.EncodeTime(RelayedFrom)];
+
+    public static Sighting Decode(ReadOnlyMemory<byte>? value)
+    {
+        return value!.Value.Length == sizeof(long) ? new(At(0), At(0), -1) : new(At(0), At(1), (int)At(2));
+
+        long At(int index) => MessageIds.DecodeTime(value.Value[(index * sizeof(long))..]);
     }
 }
 

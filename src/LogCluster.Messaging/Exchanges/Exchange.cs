@@ -20,19 +20,35 @@ namespace LogCluster.Messaging.Exchanges;
 /// </code>
 /// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
 /// <see cref="IOException"/> the exchange must be loaded again. Not thread-safe.
+/// <para>Invariants: the read position only advances, and stays within the log. A shipment has only messages that are in its outbox.</para>
 /// </summary>
 internal sealed class Exchange
 {
     /// <summary>Limits the search for pending messages among cancelled ones.</summary>
     private const int ListedEntriesMax = 200_000;
 
+    /// <summary>Its log has the records of producers, and the store between them.</summary>
     private readonly Partition _partition;
+
+    /// <summary>The parts of the node that all exchanges share.</summary>
     private readonly ExchangeServices _services;
+
+    /// <summary>The store, the counts and the settings, which the parts below share.</summary>
     private readonly ExchangeContext _context;
+
+    /// <summary>The messages that wait for a time or a decision.</summary>
     private readonly MessageSchedule _schedule;
+
+    /// <summary>The steps that shippers want to take in the next turn.</summary>
     private readonly TurnSteps _steps;
+
+    /// <summary>The messages that are due, by target.</summary>
     private readonly Outboxes _outboxes;
+
+    /// <summary>Moves messages from the log to the schedule and the outboxes.</summary>
     private readonly Dispatcher _dispatcher;
+
+    /// <summary>Copies the ranges of <c>exchange.source</c>; null without that setting.</summary>
     private readonly SourceReader? _source;
 
     /// <summary>The timestamp of the last batch that was read.</summary>
@@ -89,6 +105,9 @@ internal sealed class Exchange
         if (!_context.MustCommit && !Store.HasWork)
             return hasStepped || State.Position > position;
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
+        // A wrong state must not be stored: the next load then begins at the last sound one.
+        Invariant.Check(State.Position >= position && State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
+        Invariant.Check(State.Outboxes.TrueForAll(outbox => outbox.Count >= (outbox.InFlight?.Count ?? 1)));
         Store.Commit(VersionPrefix.Encode(State), _services.LedCount);
         return true;
     }

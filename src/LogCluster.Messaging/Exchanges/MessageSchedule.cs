@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
 using LogCluster.Protocol;
@@ -14,10 +15,14 @@ namespace LogCluster.Messaging.Exchanges;
 /// time   (time, offset)             message   the messages that are due, in order
 /// id     (hash of the id, offset)   time      the messages that a cancel, replace, commit or rollback names
 /// </code>
+/// Invariants: each message with an id has an entry in both trees, and each count is that of the messages in its state.
 /// </summary>
 internal sealed class MessageSchedule(LogStore store, ExchangeState state)
 {
+    /// <summary>Holds the messages. Their offsets make the keys unique, and keep those of one time in order.</summary>
     private readonly SortedTree _byTime = store.Tree("time");
+
+    /// <summary>An index of that tree. Two ids may have one hash, so a search compares the ids, too.</summary>
     private readonly SortedTree _byId = store.Tree("id", isHashed: true);
 
     /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>
@@ -34,6 +39,8 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <param name="atMs">The time of its delivery, or of its next check-back.</param>
     public void Add(ExchangeMessage message, long atMs)
     {
+        // The offset of a relay or a copy is from another log, and could be that of another message.
+        Invariant.Check(!message.IsRelayed() && !message.IsCopy);
         _byTime.Put(new(atMs, message.Offset), VersionPrefix.Encode(message));
         if (message.Id is { } id)
             _byId.Put(new(MessageIds.KeyOf(id.Span).High, message.Offset), MessageIds.EncodeTime(atMs));
@@ -90,6 +97,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         state.Prepared += counted >= MessageState.Prepared ? change : 0;
         state.InDoubt += counted >= MessageState.InDoubt ? change : 0;
         state.Abandoned += counted == MessageState.Abandoned ? change : 0;
+        Invariant.Check(state.Delayed >= 0 && state.Prepared >= state.InDoubt && state.InDoubt >= state.Abandoned && state.Abandoned >= 0);
     }
 }
 

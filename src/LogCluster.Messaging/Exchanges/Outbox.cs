@@ -222,7 +222,10 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         var message = ExchangeMessages.Decode(entry.Value);
         var headers = message.Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
-        var origin = message.IsCopy ? new(exchange.Source!.Topic, exchange.Id.Partition) : exchange.Id;
+        var origin =
+            message.IsCopy ? new(exchange.Source!.Topic, exchange.Id.Partition)
+            : message.IsRelayed() ? new(exchange.Id.Topic, message.RelayedFrom)
+            : exchange.Id;
         headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, Topic).ToString()));
         return new(entry.Key, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
     }

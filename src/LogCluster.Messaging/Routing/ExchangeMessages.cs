@@ -76,6 +76,8 @@ internal static class ExchangeMessages
             DueMs = nowMs,
             IsCopy = message.IsCopy,
             TimestampMs = message.IsCopy ? nowMs : 0,
+            AppendedMs = message.AppendedMs,
+            RelayedFrom = message.RelayedFrom,
             Id = message.Id,
             Key = message.Key,
             Value = message.Value,

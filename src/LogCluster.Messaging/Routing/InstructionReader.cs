@@ -68,6 +68,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
 
     public ExchangeSettings Settings => settings;
 
+    public int PartitionCount => partitionCount;
+
     public Router Router { get; } = new(settings);
 
     /// <summary>Returns the reader for a topic that is an exchange, and null for any other topic.</summary>
@@ -95,12 +97,14 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     /// <summary>Why the exchange refuses a message, as the end of a sentence; null if it takes it.</summary>
     public string? FaultOf(ExchangeMessage message, int sizeBytes)
     {
-        if (sizeBytes + ReservedBytes(message) > recordBytesMax)
+        Relays.Unwrap(message, exchange);
+        // The headers of a relay are in the room that its original had to leave.
+        if (sizeBytes + (message.IsRelayed() ? 0 : ReservedBytes(message)) > recordBytesMax)
             return "without compression, and with the headers of its delivery, it is larger than max.message.bytes";
         try
         {
             var action = Read(message, appendedMs: 0);
-            var needsId = action != ExchangeAction.Send || settings.DeduplicationWindowMs > 0;
+            var needsId = !message.IsRelayed() && (action != ExchangeAction.Send || settings.DeduplicationWindowMs > 0);
             return action switch
             {
                 _ when needsId && message.Id is null => $"it needs the header {settings.IdHeader}",
@@ -127,10 +131,13 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         var id = message.Find(settings.IdHeader);
         message.Id = id?.Length > 0 ? id : null;
         message.Cron = null;
-        message.DueMs = After(appendedMs, settings.DelayMs);
+        message.DueMs = After(appendedMs, message.IsRelayed() ? 0 : settings.DelayMs);
         var action = ActionOf(message);
         // The delay of such a record was meant for its first exchange, or its first way through this one.
-        if (message.Headers is [.., var last] && (last.Name == QueueHeaders.RedriveOf || HopOf(last)?.Target == exchange))
+        if (
+            message.IsRelayed()
+            || (message.Headers is [.., var last] && (last.Name == QueueHeaders.RedriveOf || HopOf(last)?.Target == exchange))
+        )
             return action;
         if (
             message.Headers.FindLast(header =>
