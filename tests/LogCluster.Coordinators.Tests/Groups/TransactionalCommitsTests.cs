@@ -1,6 +1,8 @@
+using System.Collections.Immutable;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication;
@@ -174,6 +176,22 @@ public sealed class TransactionalCommitsTests
         Assert.Equal(-1, _groups.Committed());
         _groups.FailOver();
         Assert.Equal(-1, _groups.Committed());
+    }
+
+    [Fact]
+    public void A_held_member_does_not_overwrite_a_reset_in_a_transaction_or_under_a_new_coordinator()
+    {
+        Assert.Equal(ErrorCode.None, _groups.Commit(80));
+        var (released, held) = (_groups.Image, ImmutableSortedDictionary<string, string>.Empty.Add("consumption.held", "true"));
+        _groups.Image = released with { Configs = released.Configs.Add(new(ConfigResource.GroupType, GroupName), held) };
+        var member = _groups.JoinAlone();
+        Assert.Equal(ErrorCode.None, _groups.Commit(0));
+        Assert.Equal(ErrorCode.IllegalGeneration, Commit(80, member));
+
+        _groups.Image = released;
+        _groups.FailOver();
+        Assert.Equal(ErrorCode.None, _groups.Commit(80, member));
+        Assert.Equal(0, _groups.Committed());
     }
 
     [Fact]
