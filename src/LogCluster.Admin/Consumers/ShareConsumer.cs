@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
@@ -14,6 +15,7 @@ namespace LogCluster.Admin.Consumers;
 public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList<string> topics) : IAsyncDisposable
 {
     private const int LeaveEpoch = -1;
+    private const sbyte GroupConfigSource = 8;
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly Cluster _cluster = admin.Cluster;
@@ -24,6 +26,13 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
     private long _servedAt = admin.Cluster.Time.GetTimestamp();
     private int _epoch;
     private bool _wasIdle = true;
+
+    /// <summary>Whether the group has set <c>share.auto.offset.reset</c>. False if the user may not see its settings.</summary>
+    public async Task<bool> HasOwnStartAsync()
+    {
+        var settings = await ConfigClient.ReadAllAsync(await _cluster.AnyAsync(), ResourceName.Group(group), "share.auto.offset.reset").IfAllowedAsync();
+        return settings?.Exists(setting => setting.ConfigSource == GroupConfigSource) == true;
+    }
 
     /// <summary>Sets the start offsets in the topics that are new to the group, unless it has members.</summary>
     public async Task StartAtAsync(OffsetPosition start)

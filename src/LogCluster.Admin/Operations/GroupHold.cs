@@ -1,4 +1,5 @@
 using LogCluster.Admin.Positions;
+using LogCluster.Admin.Topics;
 using LogCluster.Core;
 
 namespace LogCluster.Admin.Operations;

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Topics;
 using LogCluster.Core;
 
 namespace LogCluster.Admin.Positions;

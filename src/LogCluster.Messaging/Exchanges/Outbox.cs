@@ -159,7 +159,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var reason = WaitReason;
         if (kept.Count < _deliveries.Count)
         {
-            exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
+            // A relay is no delivery.
+            if (Topic != exchange.Id.Topic)
+                exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
             RemoveDeliveries();
             // Their old keys put them before all later messages.
             kept.ForEach(delivery => _queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));

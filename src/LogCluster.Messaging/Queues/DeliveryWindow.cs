@@ -280,10 +280,10 @@ public sealed class DeliveryWindow
         }
     }
 
-    /// <summary>Applies all or nothing. Errors: INVALID_RECORD_STATE unless the member holds each record.</summary>
+    /// <summary>Applies nothing, and returns INVALID_RECORD_STATE, unless the member holds each record. A renewal that the settings forbid gets that error too, but the rest is applied.</summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
     {
-        var acknowledged = new List<(OpenRecord, AcknowledgeType)>();
+        var acknowledged = new List<(OpenRecord Record, AcknowledgeType Type)>();
         foreach (var acknowledgement in acknowledgements)
         {
             if (acknowledgement.Last >= EndOffset)
@@ -295,15 +295,16 @@ public sealed class DeliveryWindow
                 if (
                     record?.Holder is { } holder
                     && _rules.MayAcknowledge(holder.MemberId, memberId)
-                    && (type != AcknowledgeType.Renew || Settings.AllowsRenewal)
                 )
                     acknowledged.Add((record, type));
                 else if (type != AcknowledgeType.Gap)
                     return ErrorCode.InvalidRecordState;
             }
         }
+        // A refused renewal must not take the verdicts beside it along: those jobs are done, and would be delivered again.
+        var refusedCount = Settings.AllowsRenewal ? 0 : acknowledged.RemoveAll(one => one.Type == AcknowledgeType.Renew);
         Apply(acknowledged, NewLock(memberId));
-        return ErrorCode.None;
+        return refusedCount == 0 ? ErrorCode.None : ErrorCode.InvalidRecordState;
     }
 
     private void Apply(List<(OpenRecord, AcknowledgeType)> acknowledged, Acquisition renewed)

@@ -183,8 +183,8 @@ public sealed class ShareRound : IOffsetWaiter
         Invariant.Check(!_isCompleting);
         _watched.Clear();
         _lacksTokens = false;
-        // Each request begins with another partition, so that a backlog in one does not starve the others.
-        var first = _session.NextEpoch % Math.Max(_session.Partitions.Count, 1);
+        // Partitions take turns at being served first, so that a backlog in one does not starve the others.
+        var first = _session.Partitions.TakeWhile(id => _session.LastServedFirst is { } last && id.CompareTo(last) <= 0).Count();
         foreach (var id in _session.Partitions.Skip(first).Concat(_session.Partitions.Take(first)))
         {
             var (error, queue) = Open(id);
@@ -200,6 +200,8 @@ public sealed class ShareRound : IOffsetWaiter
             outcome.Error = ErrorCode.None;
             outcome.Source = queue;
             outcome.Taken = taken;
+            if (!limits.HasOthers)
+                _session.LastServedFirst = id;
             limits = limits with
             {
                 Records = limits.Records - taken.Records.Count,

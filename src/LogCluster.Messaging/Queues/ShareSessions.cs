@@ -122,5 +122,8 @@ internal sealed record ShareSession(string GroupId, string MemberId, Connection 
 
     public int NextEpoch { get; set; }
 
+    /// <summary>The first partition that gave records to the last fetch that got any. The next fetch begins after it.</summary>
+    public TopicIdPartition? LastServedFirst { get; set; }
+
     public bool IsEnded { get; set; }
 }

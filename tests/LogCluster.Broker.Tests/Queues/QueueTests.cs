@@ -401,6 +401,35 @@ public sealed class QueueTests : IDisposable
     }
 
     [Fact]
+    public void A_refused_renewal_spares_the_accept_beside_it()
+    {
+        Set(("share.renew.acknowledge.enable", "false"));
+        Put("done", "slow");
+        var a = new Worker(_node);
+        a.Fetch();
+        Assert.Equal(ErrorCode.InvalidRecordState, a.Try([Accept, Renew], 0, 1));
+        _node.Wait(31);
+        Assert.Equal(["slow#2"], a.Fetch());
+    }
+
+    [Fact]
+    public void A_worker_that_acknowledges_in_requests_of_their_own_is_served_by_all_partitions()
+    {
+        _node.Call(new CreatePartitionsRequest { Topics = [new() { Name = Worker.Topic, Count = 2, Assignments = null }] }, version: 3);
+        Put("a", "b", "c", "d", "e");
+        _node.Use(connection => connection.ProduceAsync(Worker.Topic, Batches.Of("a", "b", "c", "d", "e"), partition: 1));
+        var (a, served) = (new Worker(_node), new List<int>());
+        for (var i = 0; i < 5; i++)
+        {
+            served.Add(a.Request(1).Responses[0].Partitions.Single(data => data.AcquiredRecords.Count > 0).PartitionIndex);
+            a.Try(Accept, 0);
+            _node.Wait(1);
+        }
+
+        Assert.Equal([0, 0, 1, 1], served.Skip(1).Order());
+    }
+
+    [Fact]
     public void Changed_settings_keep_the_locks_that_run()
     {
         Put("x", "y");

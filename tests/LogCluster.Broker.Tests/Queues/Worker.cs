@@ -63,20 +63,22 @@ internal sealed class Worker
         ];
     }
 
-    public ErrorCode Try(AcknowledgeType type, long first, long? last = null)
+    public ErrorCode Try(AcknowledgeType type, long first, long? last = null) => Try([type], first, last ?? first);
+
+    public ErrorCode Try(List<AcknowledgeType> types, long first, long last)
     {
         var batch = new Shared.AcknowledgementBatch
         {
             FirstOffset = first,
-            LastOffset = last ?? first,
-            AcknowledgeTypes = [(sbyte)type],
+            LastOffset = last,
+            AcknowledgeTypes = types.ConvertAll(type => (sbyte)type),
         };
         var request = new ShareAcknowledgeRequest
         {
             GroupId = Group,
             MemberId = _name,
             ShareSessionEpoch = _epoch++,
-            IsRenewAck = type == AcknowledgeType.Renew,
+            IsRenewAck = types.Contains(AcknowledgeType.Renew),
             Topics = [new() { TopicId = _topicId, Partitions = [new() { AcknowledgementBatches = [batch] }] }],
         };
         return _node.Call(request, version: 2).Responses[0].Partitions[0].ErrorCode;

@@ -61,6 +61,15 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         Assert.Equal(["3 1"], await Logctl.ColumnsAsync("offsets undo undone --execute --even-if-moved", "current", "new"));
     }
 
+    [Fact]
+    public async Task Logctl_begins_a_queue_where_its_workers_would()
+    {
+        await Logctl.LinesAsync("topics create recent");
+        await Logctl.LinesAsync("produce recent", "old");
+        await Logctl.LinesAsync("config alter group/recent --set share.auto.offset.reset=latest");
+        Assert.Empty(await Logctl.LinesAsync("consume recent --share-group recent"));
+    }
+
     /// <summary>Each library sends messages, and then each one, also the same, cancels, replaces, decides and repeats them.</summary>
     private async Task CheckExchangeAsync(params string[] libraries)
     {

@@ -18,7 +18,8 @@ internal static class QueueReader
             throw new WrongCommandLineException($"With --share-group the group and its settings choose the records: omit {other.Name}.");
         var verdict = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
         await using var consumer = new ShareConsumer(context.Admin, group, context.Get(options.Topics));
-        await consumer.StartAtAsync(start);
+        if (context.IsGiven(options.From) || !await consumer.HasOwnStartAsync())
+            await consumer.StartAtAsync(start);
         using var printer = options.Print.CreatePrinter(context);
         var (printed, count) = (0L, context.Get(options.Count) ?? long.MaxValue);
         while (printed < count && !context.Cancellation.IsCancellationRequested)
