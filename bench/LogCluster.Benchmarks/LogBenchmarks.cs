@@ -43,8 +43,8 @@ public class LogBenchmarks
     {
         var log = _log!;
         if (log.SizeBytes > LogBytesMax)
-            log.TruncateFullyAndStartAt(log.LogEndOffset, nowMs: 0);
-        return log.AppendAsLeader(_batch, new LeaderEpoch(0), AppendOrigin.Coordinator, nowMs: 0).LastOffset;
+            log.TruncateFullyAndStartAt(log.LogEndOffset, wallClockMs: 0);
+        return log.AppendAsLeader(_batch, new LeaderEpoch(0), AppendOrigin.Coordinator, wallClockMs: 0).LastOffset;
     }
 
     [Benchmark]

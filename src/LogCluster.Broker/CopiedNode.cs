@@ -153,7 +153,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             _directory,
             MetadataPartition,
             LogConfig.Default,
-            new LogOpenOptions { IsOnlyCopy = true, NowMs = runtime.NowMs }
+            new LogOpenOptions { IsOnlyCopy = true, WallClockMs = runtime.WallClockMs }
         );
 
     private void StartAgain()
@@ -161,13 +161,13 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         using var log = OpenLog();
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(_disk, _directory, records);
-        var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.NowMs);
+        var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.WallClockMs);
         var state = MetadataImageRecords.OfRestored(StoppedMetadata.Read(log, snapshots)).Select(MetadataRecordCodec.Write);
         remains.StartAgain(
             new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), [.. settings.ControllerEndpoints]),
             snapshots,
             state,
-            runtime.NowMs
+            runtime.WallClockMs
         );
         log.Close();
     }

@@ -38,7 +38,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
             settings.LogDirectories,
             new LogDirectoryOptions
             {
-                NowMs = runtime.NowMs,
+                WallClockMs = runtime.WallClockMs,
                 Random = runtime.OwnRandom(),
                 JournalBytesMax = settings.JournalBytesMax,
                 RecoveryThreads = settings.RecoveryThreads,

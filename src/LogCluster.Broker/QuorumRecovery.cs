@@ -23,7 +23,7 @@ public static class QuorumRecovery
     /// <see cref="InvalidDataException"/> with one plain sentence, and then has changed nothing.
     /// </summary>
     /// <param name="isExecuted">False only describes what this controller has.</param>
-    public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long nowMs, bool isExecuted)
+    public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long wallClockMs, bool isExecuted)
     {
         var settings = SettingsOf(config, baseDirectory);
         var metadata = Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0");
@@ -39,11 +39,11 @@ public static class QuorumRecovery
             metadata,
             new TopicPartition(LogDirectory.MetadataTopic, 0),
             LogConfig.Default,
-            new LogOpenOptions { IsOnlyCopy = true, NowMs = nowMs }
+            new LogOpenOptions { IsOnlyCopy = true, WallClockMs = wallClockMs }
         );
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(disk, metadata, records);
-        var remains = QuorumRemains.Read(log, snapshots, disk, records, nowMs);
+        var remains = QuorumRemains.Read(log, snapshots, disk, records, wallClockMs);
         if (remains.Voters.KRaftVersion == 0)
             throw new InvalidDataException(
                 $"The metadata log in {metadata} does not name the controllers, so no change of it is needed. Set "
@@ -64,7 +64,7 @@ public static class QuorumRecovery
         remains.KeepOnly(
             new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), endpoints),
             leap.Select(MetadataRecordCodec.Write),
-            nowMs
+            wallClockMs
         );
         log.Close();
         return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, run this there "

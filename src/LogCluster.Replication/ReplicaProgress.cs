@@ -27,20 +27,20 @@ internal class ReplicaProgress
     /// <summary>
     /// The replica is alive, but this request says nothing of its log: the log diverges, or the replica fetches a snapshot.
     /// </summary>
-    public void OnContact(long nowMs) => LastFetchMs = nowMs;
+    public void OnContact(long monotonicMs) => LastFetchMs = monotonicMs;
 
     /// <summary>
     /// Notes a fetch. The replica is caught up at this fetch if it asks for the end of the leader's log. It was caught up at its previous
     /// fetch if it now asks for where the leader's log ended then. By this rule of Kafka's, a replica under a load that never pauses stays
     /// in sync.
     /// </summary>
-    public void OnFetch(long offset, long leaderEndOffset, long nowMs)
+    public void OnFetch(long offset, long leaderEndOffset, long monotonicMs)
     {
         if (offset >= leaderEndOffset)
-            LastCaughtUpMs = Math.Max(LastCaughtUpMs, nowMs);
+            LastCaughtUpMs = Math.Max(LastCaughtUpMs, monotonicMs);
         else if (_leaderEndAtPreviousFetch != Unknown && offset >= _leaderEndAtPreviousFetch)
             LastCaughtUpMs = Math.Max(LastCaughtUpMs, _previousFetchMs);
-        (EndOffset, LastFetchMs) = (offset, nowMs);
-        (_previousFetchMs, _leaderEndAtPreviousFetch) = (nowMs, Math.Max(leaderEndOffset, _leaderEndAtPreviousFetch));
+        (EndOffset, LastFetchMs) = (offset, monotonicMs);
+        (_previousFetchMs, _leaderEndAtPreviousFetch) = (monotonicMs, Math.Max(leaderEndOffset, _leaderEndAtPreviousFetch));
     }
 }

@@ -50,6 +50,6 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
 
     /// <summary>Adds the seconds, which are never negative, although clocks differ.</summary>
     /// <param name="firstUnreadMs">The timestamp of the record at <see cref="FirstUnreadOffset"/>; null or -1 if there is none.</param>
-    public PartitionLag WithAge(long? firstUnreadMs, long nowMs) =>
-        firstUnreadMs is >= 0 ? this with { LagSeconds = Math.Max(0, nowMs - firstUnreadMs.Value) / 1000.0 } : this;
+    public PartitionLag WithAge(long? firstUnreadMs, long wallClockMs) =>
+        firstUnreadMs is >= 0 ? this with { LagSeconds = Math.Max(0, wallClockMs - firstUnreadMs.Value) / 1000.0 } : this;
 }

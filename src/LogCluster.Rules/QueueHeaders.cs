@@ -12,7 +12,9 @@ public static class QueueHeaders
     /// <summary>An exchange adds it to each record that it delivers; see <see cref="ExchangeHop"/>.</summary>
     public const string Origin = "x-exchange-origin";
 
-    /// <summary>Marks a record that one partition of an exchange has sent to another one. It has the time of the original's append.</summary>
+    /// <summary>
+    /// Marks a record that one partition of an exchange has sent to another one. It has the time of the original's append.
+    /// </summary>
     public const string Relay = "x-exchange-relay";
 
     /// <summary>The header on the dead letter of an exchange that names the target that refused it, or the exchange itself.</summary>

@@ -1,3 +1,5 @@
+using LogCluster.Core;
+
 namespace LogCluster.StateMachines;
 
 /// <summary>
@@ -25,7 +27,7 @@ public sealed class HostTimers : IDisposable
     }
 
     /// <summary>The wall clock of this turn, in ms since 1970: the timestamp of every record that the turn writes.</summary>
-    public long NowMs { get; private set; }
+    public long WallClockMs { get; private set; }
 
     /// <summary>The monotonic clock of this turn, in ms since the host was created.</summary>
     public long ElapsedMs { get; private set; }
@@ -47,7 +49,7 @@ public sealed class HostTimers : IDisposable
 
     internal void BeginTurn()
     {
-        NowMs = _time.GetUtcNow().ToUnixTimeMilliseconds();
+        WallClockMs = _time.WallClockMs();
         ElapsedMs = (long)_time.GetElapsedTime(_started).TotalMilliseconds;
     }
 

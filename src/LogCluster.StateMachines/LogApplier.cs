@@ -257,13 +257,13 @@ internal sealed class ReloadBackoff
     private int _nextMs = FirstMs;
     private long _endMs;
 
-    public void Begin(long nowMs)
+    public void Begin(long monotonicMs)
     {
-        if (nowMs - _endMs > RecoveredAfterMs)
+        if (monotonicMs - _endMs > RecoveredAfterMs)
             _nextMs = FirstMs;
-        _endMs = nowMs + _nextMs;
+        _endMs = monotonicMs + _nextMs;
         _nextMs = Math.Min(_nextMs * 2, LongestMs);
     }
 
-    public int RemainingMs(long nowMs) => (int)Math.Max(0, _endMs - nowMs);
+    public int RemainingMs(long monotonicMs) => (int)Math.Max(0, _endMs - monotonicMs);
 }

@@ -29,7 +29,7 @@ internal sealed class SnapshotTaker(
     private long _coveredBytes;
     private volatile bool _isAlarmSet;
 
-    private long NowMs => (long)time.GetElapsedTime(_started).TotalMilliseconds;
+    private long MonotonicMs => (long)time.GetElapsedTime(_started).TotalMilliseconds;
 
     /// <summary>
     /// Starts a snapshot that is due, or continues the current one. Everything committed must have been applied. True when there is more to
@@ -44,7 +44,7 @@ internal sealed class SnapshotTaker(
         catch (IOException e)
         {
             Abandon();
-            _retryAfterMs = NowMs + SnapshotPolicy.RetryMs;
+            _retryAfterMs = MonotonicMs + SnapshotPolicy.RetryMs;
             SetAlarm(SnapshotPolicy.RetryMs);
             report(e);
             return false;
@@ -59,15 +59,15 @@ internal sealed class SnapshotTaker(
             return false;
         }
 
-        var nowMs = NowMs;
-        var since = _uncoveredSinceMs ??= nowMs;
+        var monotonicMs = MonotonicMs;
+        var since = _uncoveredSinceMs ??= monotonicMs;
         var ageDueMs = policy.IntervalMs > 0 ? since + policy.IntervalMs : long.MaxValue;
         var dueMs = Math.Max(applier.BytesSinceSnapshot >= policy.LogBytes ? since : ageDueMs, _retryAfterMs);
-        if (nowMs >= dueMs)
+        if (monotonicMs >= dueMs)
             return true;
         // Every turn that comes too early sets the alarm again, because timers and timestamps may differ by a moment.
         if (dueMs != long.MaxValue && !_isAlarmSet)
-            SetAlarm(dueMs - nowMs);
+            SetAlarm(dueMs - monotonicMs);
         return false;
     }
 

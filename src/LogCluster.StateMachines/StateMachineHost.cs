@@ -437,9 +437,9 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         {
             var record = _machine.InCurrentFormat(decided);
             var offset = _baseOffset + _batch.RecordCount;
-            _batch.Append(_timers.NowMs, record.Key, record.Value);
+            _batch.Append(_timers.WallClockMs, record.Key, record.Value);
             _machine.Apply(
-                new AppliedRecord(offset, _timers.NowMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId }
+                new AppliedRecord(offset, _timers.WallClockMs, record.Key, record.Value) { TransactionalProducerId = _batch.ProducerId }
             );
         }
     }
@@ -453,7 +453,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         if (decision.Transaction is { Marker: { } marker } ended)
         {
             _machine.ApplyMarker(new AppliedMarker(_baseOffset, ended.ProducerId, marker.IsCommit));
-            marker.AppendTo(_batch, ended.ProducerId, ended.ProducerEpoch, _timers.NowMs);
+            marker.AppendTo(_batch, ended.ProducerId, ended.ProducerEpoch, _timers.WallClockMs);
         }
 
         if (decision.Deferred is { } deferred)

@@ -76,7 +76,7 @@ public sealed class CommandLineTests
     public void Recover_quorum_without_a_configuration_asks_for_the_file()
     {
         var refusal = Assert.Throws<BrokerConfigurationException>(() =>
-            QuorumRecovery.Run(NodeConfig.Defaults, PosixDisk.Instance, "/", nowMs: 0, isExecuted: false)
+            QuorumRecovery.Run(NodeConfig.Defaults, PosixDisk.Instance, "/", wallClockMs: 0, isExecuted: false)
         );
         Assert.Contains("server.properties", refusal.Message, StringComparison.Ordinal);
     }

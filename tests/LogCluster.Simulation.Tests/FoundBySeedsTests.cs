@@ -184,7 +184,7 @@ public sealed class FoundBySeedsTests
             Directory,
             new TopicPartition("log", 0),
             config,
-            new LogOpenOptions { RecoveryPoint = recoveryPoint, NowMs = NowMs }
+            new LogOpenOptions { RecoveryPoint = recoveryPoint, WallClockMs = NowMs }
         );
 
     private static AppendResult Append(PartitionLog log, int sequence, int leaderEpoch = 0)

@@ -76,7 +76,7 @@ public sealed class CrashTests
 
         private void Open()
         {
-            _directory = LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = Config, NowMs = _nowMs });
+            _directory = LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = Config, WallClockMs = _nowMs });
             _log = _directory.GetOrCreate(Partition, new Uuid(4711), Config, _nowMs);
         }
 

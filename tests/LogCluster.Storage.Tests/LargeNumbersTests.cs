@@ -122,7 +122,7 @@ public sealed class LargeNumbersTests
             TestLog.Directory,
             new TopicPartition("t", 0),
             config,
-            new LogOpenOptions { WasCleanlyClosed = isClean, NowMs = TestBatch.StartMs }
+            new LogOpenOptions { WasCleanlyClosed = isClean, WallClockMs = TestBatch.StartMs }
         );
 
     private sealed class CountingDisk(IDisk disk) : DiskDecorator(disk)

@@ -28,11 +28,11 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
     /// </summary>
     public double? SecondsSinceFetch(int node)
     {
-        var nowMs = Partition.CurrentVoters.Max(voter => voter.LastFetchTimestamp);
+        var wallClockMs = Partition.CurrentVoters.Max(voter => voter.LastFetchTimestamp);
         return
             Replicas.Select(replica => replica.Replica).FirstOrDefault(replica => replica.ReplicaId == node)
                 is { LastFetchTimestamp: >= 0 and var fetchedMs }
-            ? Math.Max(0, nowMs - fetchedMs) / 1000.0
+            ? Math.Max(0, wallClockMs - fetchedMs) / 1000.0
             : null;
     }
 

@@ -3,7 +3,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Consumers;
@@ -30,7 +29,9 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
     /// <summary>Whether the group has set <c>share.auto.offset.reset</c>. False if the user may not see its settings.</summary>
     public async Task<bool> HasOwnStartAsync()
     {
-        var settings = await ConfigClient.ReadAllAsync(await _cluster.AnyAsync(), ResourceName.Group(group), "share.auto.offset.reset").IfAllowedAsync();
+        var settings = await ConfigClient
+            .ReadAllAsync(await _cluster.AnyAsync(), ResourceName.Group(group), "share.auto.offset.reset")
+            .IfAllowedAsync();
         return settings?.Exists(setting => setting.ConfigSource == GroupConfigSource) == true;
     }
 

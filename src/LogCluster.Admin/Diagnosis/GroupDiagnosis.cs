@@ -24,7 +24,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
         foreach (var (group, notes) in groups.Zip(await admin.Notes.WithVerdictsAsync(groups)))
         {
             if (notes is { Verdict.Condition.Length: > 0 })
-                judged.Add(new(group, notes, notes.Verdict.ToVerdict(group.ToSample(notes.NowMs))));
+                judged.Add(new(group, notes, notes.Verdict.ToVerdict(group.ToSample(notes.WallClockMs))));
             else
                 unjudged.Add((group, notes));
         }

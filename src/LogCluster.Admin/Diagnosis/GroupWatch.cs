@@ -1,7 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Rules.Diagnosis;
 
@@ -83,9 +82,9 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             setting => setting.Value
         );
         var timestamps = await admin.Lag.FetchFirstUnreadAsync(known.SelectMany(same => same), stableEnds, cancellation).IfAllowedAsync();
-        var nowMs = _wallClockAtZeroMs + admin.Cluster.Time.MonotonicMs();
+        var wallClockMs = _wallClockAtZeroMs + admin.Cluster.Time.MonotonicMs();
         return lags.ConvertAll(group =>
-            group.Description.ToSample(nowMs) with
+            group.Description.ToSample(wallClockMs) with
             {
                 Partitions = [.. group.Partitions.Select(lag => SampleOf(lag, group.Offsets.GetValueOrDefault(lag.Partition).Queue))],
             }
@@ -106,7 +105,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
                 ? sample
                 : sample.WithFirstRecord(
                     timestamps.TryGetValue((lag.Partition, lag.FirstUnreadOffset ?? -1), out var timestampMs) ? timestampMs : null,
-                    nowMs
+                    wallClockMs
                 );
         }
     }

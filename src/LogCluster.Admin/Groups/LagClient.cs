@@ -72,11 +72,11 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
     {
         var timestamps = await FetchFirstUnreadAsync(groups.SelectMany(group => group.Partitions), stableEnds: null, cancellation);
-        var nowMs = cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var wallClockMs = cluster.Time.WallClockMs();
         return groups.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(WithAge)] });
 
         PartitionLag WithAge(PartitionLag lag) =>
-            lag.FirstUnreadOffset is { } offset ? lag.WithAge(timestamps.GetValueOrDefault((lag.Partition, offset), -1), nowMs) : lag;
+            lag.FirstUnreadOffset is { } offset ? lag.WithAge(timestamps.GetValueOrDefault((lag.Partition, offset), -1), wallClockMs) : lag;
     }
 
     /// <summary>

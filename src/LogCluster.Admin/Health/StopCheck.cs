@@ -48,7 +48,10 @@ internal static class StopCheck
     {
         var voters = quorum?.Partition.CurrentVoters ?? [];
         // The clock of the leader, which has its own log.
-        var nowMs = voters.Select(voter => voter.LastCaughtUpTimestamp).DefaultIfEmpty().Max();
-        return voters.ConvertAll(voter => new VoterAtStop(new NodeId(voter.ReplicaId), nowMs - voter.LastCaughtUpTimestamp <= LagMsMax));
+        var wallClockMs = voters.Select(voter => voter.LastCaughtUpTimestamp).DefaultIfEmpty().Max();
+        return voters.ConvertAll(voter => new VoterAtStop(
+            new NodeId(voter.ReplicaId),
+            wallClockMs - voter.LastCaughtUpTimestamp <= LagMsMax
+        ));
     }
 }

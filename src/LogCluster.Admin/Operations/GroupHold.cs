@@ -1,6 +1,5 @@
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Operations;
 
@@ -8,7 +7,9 @@ namespace LogCluster.Admin.Operations;
 public sealed class GroupHold(AdminClient admin, string group)
 {
     /// <param name="isHeld">The state that the group is to have.</param>
-    /// <param name="uncommitted">Where the group is in partitions that have records and no commit. Without it such a hold is refused.</param>
+    /// <param name="uncommitted">
+    /// Where the group is in partitions that have records and no commit. Without it such a hold is refused.
+    /// </param>
     public async Task<HoldPlan> PlanAsync(bool isHeld, OffsetPosition? uncommitted = null)
     {
         if (isHeld)

@@ -30,7 +30,7 @@ public sealed class MessageCancellation(AdminClient admin)
         using var producer = await RecordProducer.CreateAsync(admin.Cluster, plan.Exchange.Topic, new());
         RecordHeader[] headers = [RecordHeader.OfText(plan.Exchange.IdHeader, plan.Id), RecordHeader.OfText(QueueHeaders.Action, "cancel")];
         foreach (var partition in plan.Messages.Select(message => message.Partition).Distinct())
-            await producer.AppendAsync(partition, admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(), key: [], value: null, headers);
+            await producer.AppendAsync(partition, admin.Cluster.Time.WallClockMs(), key: [], value: null, headers);
         await producer.FlushAsync();
     }
 }

@@ -47,7 +47,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
         using var producer = await RecordProducer.CreateAsync(admin.Cluster, deadLetters, new() { Codec = CompressionCodec.Gzip });
         await producer.AppendAsync(
             null,
-            admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            admin.Cluster.Time.WallClockMs(),
             record.Key,
             record.Value,
             [

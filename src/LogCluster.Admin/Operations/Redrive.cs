@@ -28,7 +28,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     /// <summary>The number of pointers whose records the origin no longer has.</summary>
     private long _goneCount;
 
-    private long NowMs => admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long WallClockMs => admin.Cluster.Time.WallClockMs();
 
     private string Refusals =>
         _firstRefused is var (partition, offset, reason)
@@ -128,7 +128,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var reach = chunk[^1].Record.Offset + 1;
             var first = chunk[0].Record.Offset;
             var targets = letters.Select(TargetOf).Distinct(StringComparer.Ordinal);
-            await NoteAsync(ledger.Begin(partition, new(query.Filter, first, first, reach, NowMs, [.. targets])));
+            await NoteAsync(ledger.Begin(partition, new(query.Filter, first, first, reach, WallClockMs, [.. targets])));
             refused.AddRange(await SendAsync(letters, onSent));
             await NoteAsync(
                 ledger.Complete(partition, new(query.Filter, from, reach, reach, Epoch: chunk[^1].Record.LeaderEpoch), refused)

@@ -31,10 +31,7 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
         if (!long.TryParse(retention, NumberStyles.None, CultureInfo.InvariantCulture, out var retentionMs))
             return null;
         var topic = await admin.Cluster.RequireTopicAsync(resource.Name);
-        var kept = await admin.Offsets.FindKnownAsync(
-            topic.Places,
-            Math.Max(0, admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds() - retentionMs)
-        );
+        var kept = await admin.Offsets.FindKnownAsync(topic.Places, Math.Max(0, admin.Cluster.Time.WallClockMs() - retentionMs));
         var logs = (await TopicSurvey.RunAsync(admin, [topic], withSizes: false))[0];
         return kept.Count < logs.Partitions.Count || logs.Records is null
             ? null

@@ -1,5 +1,5 @@
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Topics;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Positions;
 

@@ -4,7 +4,6 @@ using System.Text.Json;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
-using LogCluster.Rules;
 
 namespace LogCluster.Admin.Search;
 

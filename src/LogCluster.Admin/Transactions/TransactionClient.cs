@@ -215,5 +215,5 @@ internal static class Age
 {
     /// <summary>Returns the age of a timestamp, which is never negative although clocks differ; null for -1.</summary>
     public static double? SecondsSince(long timestampMs, TimeProvider time) =>
-        timestampMs < 0 ? null : Math.Max(0, time.GetUtcNow().ToUnixTimeMilliseconds() - timestampMs) / 1000.0;
+        timestampMs < 0 ? null : Math.Max(0, time.WallClockMs() - timestampMs) / 1000.0;
 }

@@ -20,7 +20,7 @@ internal static class ClassicRequests
             return decision.Reply(JoinReplies.Rejected(join.MemberId, ErrorCode.UnknownMemberId));
         // The offsets need a group in the log, even if this member never completes its join.
         if (group is ModernGroup)
-            decision.Apply([.. group.Tombstones(), GroupRecords.Group(new ClassicGroup(group.Id), decision.NowMs, _ => default)]);
+            decision.Apply([.. group.Tombstones(), GroupRecords.Group(new ClassicGroup(group.Id), decision.WallClockMs, _ => default)]);
         var joined = Joins.Decide(decision.Table.AddClassic(join.GroupId), join, decision);
         decision.Table.RemoveIfUnused(join.GroupId);
         return joined;

@@ -65,7 +65,7 @@ internal abstract class Group(string id)
     public abstract void Resume(GroupDecisionBuilder decision);
 
     /// <summary>The group has left the table. Ends its timers.</summary>
-    public abstract void Delete(long nowMs);
+    public abstract void Delete(long wallClockMs);
 
     /// <summary>Ends the current rebalance, if there is one, and reports it to the log and the metrics.</summary>
     public void EndRebalance(int epoch, int memberCount, GroupDecisionBuilder decision)

@@ -42,7 +42,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public bool IsFull => _bytes >= BytesPerStepMax;
 
-    public long NowMs => Timers.NowMs;
+    public long WallClockMs => Timers.WallClockMs;
 
     /// <summary>Adds a record to the decision. Throws <see cref="DecisionTooLargeException"/> when the command writes too much.</summary>
     public void Write(StateRecord record)

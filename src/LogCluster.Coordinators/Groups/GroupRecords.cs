@@ -45,7 +45,7 @@ internal static class GroupRecords
         new(OffsetKey(groupId, topic, partition), null);
 
     /// <summary>The new state of the group. <paramref name="assignments"/> returns the assignment of each member.</summary>
-    public static StateRecord Group(ClassicGroup group, long nowMs, Func<ClassicMember, ReadOnlyMemory<byte>> assignments)
+    public static StateRecord Group(ClassicGroup group, long wallClockMs, Func<ClassicMember, ReadOnlyMemory<byte>> assignments)
     {
         var value = new GroupMetadataValue
         {
@@ -53,7 +53,7 @@ internal static class GroupRecords
             Generation = group.Generation,
             Protocol = group.Protocol,
             Leader = group.LeaderId,
-            CurrentStateTimestamp = nowMs,
+            CurrentStateTimestamp = wallClockMs,
             Members =
             [
                 .. group.Members.Select(member => new GroupMetadataValue.MemberMetadata

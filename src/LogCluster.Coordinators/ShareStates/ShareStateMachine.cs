@@ -65,7 +65,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         if (known?.Summary.StateEpoch > stateEpoch)
             return ErrorCode.FencedStateEpoch;
         var state = new ShareState(stateEpoch, Unread, startOffset, startOffset == ShareState.NoOffset ? -1 : 0);
-        return new([ShareStateRecords.Snapshot(key, (known?.SnapshotEpoch ?? -1) + 1, state, _timers.NowMs)], ErrorCode.None);
+        return new([ShareStateRecords.Snapshot(key, (known?.SnapshotEpoch ?? -1) + 1, state, _timers.WallClockMs)], ErrorCode.None);
     }
 
     /// <summary>Gives a new leader the state. It always writes, because only a commit proves that this node still coordinates it.</summary>
@@ -94,7 +94,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             return ErrorCode.None;
         // Only a snapshot can lower the start offset. A repeated write merges like any other.
         if (change.Notes is { Replaces: true } notes && notes.Serial > (old.Notes?.Serial ?? 0))
-            return new([ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, change, _timers.NowMs)], ErrorCode.None);
+            return new([ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, change, _timers.WallClockMs)], ErrorCode.None);
         var newest = (change.StartOffset, change.DoneCount).CompareTo((old.StartOffset, old.DoneCount)) > 0 ? change : old;
         var update = ShareStateRecords.Update(
             key,
@@ -132,7 +132,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);
 
     private StateRecord SnapshotOf(ShareKey key, StoredShareState stored) =>
-        ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, stored.Whole, _timers.NowMs);
+        ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, stored.Whole, _timers.WallClockMs);
 
     /// <summary>Deletes only records that were redundant a whole round ago, so their snapshots have reached the disks.</summary>
     private void ScheduleRound()

@@ -10,7 +10,7 @@ internal static class ShareStateRecords
     private const short SnapshotType = 0;
     private const short UpdateType = 1;
 
-    public static StateRecord Snapshot(ShareKey key, int snapshotEpoch, ShareState state, long nowMs) =>
+    public static StateRecord Snapshot(ShareKey key, int snapshotEpoch, ShareState state, long wallClockMs) =>
         new(
             KeyOf(SnapshotType, key),
             VersionPrefix.Encode(
@@ -21,8 +21,8 @@ internal static class ShareStateRecords
                     LeaderEpoch = state.LeaderEpoch,
                     StartOffset = state.StartOffset,
                     DeliveryCompleteCount = state.DoneCount,
-                    CreateTimestamp = nowMs,
-                    WriteTimestamp = nowMs,
+                    CreateTimestamp = wallClockMs,
+                    WriteTimestamp = wallClockMs,
                     Notes = VersionPrefix.Encode(state.Notes),
                     StateBatches = [.. state.Ranges.Select(range => range.ToBatch())],
                 }

@@ -53,17 +53,17 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     }
 
     /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
-    public Transaction Next(Transaction current, TransactionRules rules, long nowMs)
+    public Transaction Next(Transaction current, TransactionRules rules, long wallClockMs)
     {
         Invariant.Check(!HasOwnEpoch || !rules.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
         var isOngoing = current.State == TransactionState.Ongoing;
-        var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, nowMs) with
+        var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, wallClockMs) with
         {
             ProducerEpoch = HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
             NextProducerId = HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
-            StartedMs = isOngoing ? current.StartedMs : nowMs,
+            StartedMs = isOngoing ? current.StartedMs : wallClockMs,
             ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
         };
-        return next.Partitions.IsEmpty ? next.Completed(nowMs) : next;
+        return next.Partitions.IsEmpty ? next.Completed(wallClockMs) : next;
     }
 }

@@ -32,8 +32,8 @@ internal static class ProducerInits
         known == (current.ProducerId, current.ProducerEpoch);
 
     /// <summary>The next epoch, or epoch 0 of a fresh id.</summary>
-    public static Transaction Next(Transaction current, long? freshProducerId, int timeoutMs, long nowMs) =>
-        Same(current, timeoutMs, nowMs) with
+    public static Transaction Next(Transaction current, long? freshProducerId, int timeoutMs, long wallClockMs) =>
+        Same(current, timeoutMs, wallClockMs) with
         {
             ProducerId = freshProducerId ?? current.ProducerId,
             PreviousProducerId = current.ProducerId,
@@ -41,13 +41,13 @@ internal static class ProducerInits
         };
 
     /// <summary>The epoch that the producer did not learn yet.</summary>
-    public static Transaction Same(Transaction current, int timeoutMs, long nowMs) =>
+    public static Transaction Same(Transaction current, int timeoutMs, long wallClockMs) =>
         current with
         {
             State = TransactionState.Empty,
             TimeoutMs = timeoutMs,
             StartedMs = -1,
-            UpdatedMs = nowMs,
+            UpdatedMs = wallClockMs,
         };
 }
 

@@ -60,20 +60,20 @@ internal sealed record Transaction(string Id)
         NextProducerId == NoProducerId ? (ProducerId, ProducerEpoch) : (NextProducerId, (short)0);
 
     /// <summary>The next state of this id, written at a time.</summary>
-    public Transaction To(TransactionState state, long nowMs) =>
+    public Transaction To(TransactionState state, long wallClockMs) =>
         this with
         {
             State = state,
             PreviousProducerId = ProducerId,
-            UpdatedMs = nowMs,
+            UpdatedMs = wallClockMs,
         };
 
     /// <summary>Every partition has its marker.</summary>
-    public Transaction Completed(long nowMs)
+    public Transaction Completed(long wallClockMs)
     {
         Invariant.Check(IsEnding);
         var (producerId, epoch) = NextProducer;
-        return To(IsCommitting ? TransactionState.CompleteCommit : TransactionState.CompleteAbort, nowMs) with
+        return To(IsCommitting ? TransactionState.CompleteCommit : TransactionState.CompleteAbort, wallClockMs) with
         {
             ProducerId = producerId,
             ProducerEpoch = epoch,

@@ -41,10 +41,10 @@ internal static class TransactionDescriptions
 /// <summary>Transactional ids by the state of their transaction, and how long the oldest open transaction has been open.</summary>
 public sealed record TransactionFigures(IReadOnlyDictionary<string, long> States, TimeSpan OldestDuration)
 {
-    internal static TransactionFigures Of(IEnumerable<Transaction> transactions, long nowMs)
+    internal static TransactionFigures Of(IEnumerable<Transaction> transactions, long wallClockMs)
     {
         var states = Enum.GetNames<TransactionState>().ToDictionary(name => name, _ => 0L, StringComparer.Ordinal);
-        var oldestMs = nowMs;
+        var oldestMs = wallClockMs;
         foreach (var transaction in transactions)
         {
             states[transaction.State.ToString()]++;
@@ -52,7 +52,7 @@ public sealed record TransactionFigures(IReadOnlyDictionary<string, long> States
                 oldestMs = Math.Min(oldestMs, transaction.StartedMs);
         }
 
-        return new TransactionFigures(states, TimeSpan.FromMilliseconds(nowMs - oldestMs));
+        return new TransactionFigures(states, TimeSpan.FromMilliseconds(wallClockMs - oldestMs));
     }
 
     internal TransactionFigures With(TransactionFigures other) =>

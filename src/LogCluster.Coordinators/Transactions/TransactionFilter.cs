@@ -45,10 +45,10 @@ internal sealed class TransactionFilter
     public List<string> UnknownStates { get; } = [];
 
     /// <summary>All filters but the pattern, which is too slow for the loop of a shard.</summary>
-    public bool Matches(Transaction transaction, long nowMs) =>
+    public bool Matches(Transaction transaction, long wallClockMs) =>
         (!_hasStates || _states.Contains(transaction.State))
         && (_producerIds.Count == 0 || _producerIds.Contains(transaction.ProducerId))
-        && (_durationMs < 0 || (transaction.StartedMs >= 0 && nowMs - transaction.StartedMs > _durationMs));
+        && (_durationMs < 0 || (transaction.StartedMs >= 0 && wallClockMs - transaction.StartedMs > _durationMs));
 
     /// <summary>Removes the transactions whose ids do not match the pattern. False if that takes too many steps.</summary>
     /// <param name="oneAtATime">Keeps the slow patterns of many requests from occupying all threads.</param>

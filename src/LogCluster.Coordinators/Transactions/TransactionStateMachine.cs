@@ -35,7 +35,7 @@ internal sealed class TransactionStateMachine(
 
     private HostTimers Timers => _timers ?? throw new InvariantViolationException("Only a leader runs commands.");
 
-    private long NowMs => Timers.NowMs;
+    private long WallClockMs => Timers.WallClockMs;
 
     /// <summary>Skips unreadable records of the log. A record that a command of this leader has just written must be readable.</summary>
     public void Apply(AppliedRecord record)
@@ -83,7 +83,7 @@ internal sealed class TransactionStateMachine(
                         PreviousProducerId = first,
                         ProducerEpoch = settings.FirstEpoch,
                         TimeoutMs = init.TimeoutMs,
-                        UpdatedMs = NowMs,
+                        UpdatedMs = WallClockMs,
                     },
                     ProducerGrant.OfNext
                 )
@@ -100,11 +100,14 @@ internal sealed class TransactionStateMachine(
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         var isExhausted = Rules.IsExhausted(current.ProducerEpoch);
         if (ProducerInits.IsRetry(entry, init) && current.ProducerEpoch <= Transaction.EpochMax)
-            return Write(ProducerInits.Same(current, init.TimeoutMs, NowMs), ProducerGrant.OfNext);
+            return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
         entry.ReplacedEpoch = init.Known?.ProducerEpoch ?? Transaction.NoEpoch;
-        return Write(ProducerInits.Next(current, isExhausted ? init.FreshProducerId : null, init.TimeoutMs, NowMs), ProducerGrant.OfNext);
+        return Write(
+            ProducerInits.Next(current, isExhausted ? init.FreshProducerId : null, init.TimeoutMs, WallClockMs),
+            ProducerGrant.OfNext
+        );
     }
 
     /// <summary>Adds partitions to the transaction, which begins with the first.</summary>
@@ -124,10 +127,10 @@ internal sealed class TransactionStateMachine(
         if (isOngoing && partitions.All(current.Partitions.Contains))
             return Reply(entry, ErrorCode.None);
         return Write(
-            current.To(TransactionState.Ongoing, NowMs) with
+            current.To(TransactionState.Ongoing, WallClockMs) with
             {
                 Partitions = current.Partitions.Union(partitions),
-                StartedMs = isOngoing ? current.StartedMs : NowMs,
+                StartedMs = isOngoing ? current.StartedMs : WallClockMs,
                 ClientVersion = clientVersion,
             },
             _ => ErrorCode.None
@@ -173,7 +176,7 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ProducerGrant.NeedsProducerId);
         if (end.HasOwnEpoch)
             entry.ReplacedEpoch = current.ProducerEpoch;
-        return Write(end.Next(current, Rules, NowMs), ProducerGrant.OfNext);
+        return Write(end.Next(current, Rules, WallClockMs), ProducerGrant.OfNext);
     }
 
     /// <summary>
@@ -188,7 +191,7 @@ internal sealed class TransactionStateMachine(
         entry.Unmarked.ExceptWith(partitions);
         if (!Rules.IsComplete(entry.Unmarked.Count))
             return Reply(entry, ErrorCode.None);
-        return Write(ending.Completed(NowMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
+        return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
     }
 
     /// <summary>Waits until the last transaction of the id is complete. False when too many later requests wait for it, too.</summary>
@@ -210,20 +213,20 @@ internal sealed class TransactionStateMachine(
         (
             ErrorCode.None,
             Table
-                .All.Where(entry => filter.Matches(entry.Transaction, NowMs))
+                .All.Where(entry => filter.Matches(entry.Transaction, WallClockMs))
                 .Select(entry => TransactionDescriptions.Listed(entry.Transaction))
                 .ToList()
         );
 
     /// <summary>The reply depends on nothing, so metrics do not wait for replicas.</summary>
     public Decision<TransactionFigures?> Count() =>
-        new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), NowMs)) { DependsOnOffset = 0 };
+        new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), WallClockMs)) { DependsOnOffset = 0 };
 
     private Decision<NoReply> AbortTimedOut()
     {
         var (due, hasMore) = SelectForTurn(entry =>
             entry.Transaction.State == TransactionState.Ongoing
-            && Rules.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(NowMs, Timers.ElapsedMs))
+            && Rules.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(WallClockMs, Timers.ElapsedMs))
         );
         Timers.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
@@ -237,7 +240,7 @@ internal sealed class TransactionStateMachine(
     {
         var (expired, hasMore) = SelectForTurn(entry =>
             entry.Transaction is { IsEnding: false, State: not TransactionState.Ongoing }
-            && NowMs - entry.Transaction.UpdatedMs >= settings.IdExpirationMs
+            && WallClockMs - entry.Transaction.UpdatedMs >= settings.IdExpirationMs
         );
         Timers.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
@@ -267,7 +270,7 @@ internal sealed class TransactionStateMachine(
         var ongoing = entry.Transaction;
         Invariant.Check(ongoing.State == TransactionState.Ongoing);
         entry.ReplacedEpoch = ongoing.ProducerEpoch;
-        return ongoing.To(TransactionState.PrepareAbort, NowMs) with
+        return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
             ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
             ClientVersion = context.TransactionVersion,

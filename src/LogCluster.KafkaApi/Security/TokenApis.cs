@@ -140,7 +140,7 @@ public sealed class TokenExpiryHandler<TRequest, TResponse>(
             return reject(ErrorCode.DelegationTokenRequestNotAllowed);
         try
         {
-            var before = new DelegationTokens(metadata.Current.Credentials, config, time.GetUtcNow().ToUnixTimeMilliseconds());
+            var before = new DelegationTokens(metadata.Current.Credentials, config, time.WallClockMs());
             var response = await send(request, context);
             var (hmac, error, expiryMs) = outcomeOf(request, response);
             if (error != ErrorCode.None)

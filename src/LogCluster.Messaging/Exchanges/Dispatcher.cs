@@ -108,7 +108,7 @@ internal sealed class Dispatcher
 
             RouteOrRelay(message.Cron is null ? message : message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
             // The times that were missed during an outage count as one.
-            var afterMs = Math.Max(message.DueMs, _exchange.NowMs);
+            var afterMs = Math.Max(message.DueMs, _exchange.WallClockMs);
             if (message.Cron is { } cron && InstructionReader.NextOccurrenceMs(cron, afterMs) is { } nextMs)
             {
                 message.DueMs = nextMs;
@@ -281,7 +281,7 @@ internal sealed class Dispatcher
         if (message.DueMs > appendedMs || message.Cron is not null || message.Find(QueueHeaders.DeliverAt) is not null)
         {
             // It is not late before its append, but the clock may have been ahead then.
-            message.DueMs = Math.Max(message.DueMs, Math.Min(appendedMs, _exchange.NowMs));
+            message.DueMs = Math.Max(message.DueMs, Math.Min(appendedMs, _exchange.WallClockMs));
             _schedule.Add(message, message.DueMs);
         }
         else
@@ -313,7 +313,7 @@ internal sealed class Dispatcher
         if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)
         {
             message.MoveTo(MessageState.InDoubt);
-            _outboxes.Add(message.With(_exchange.NowMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
+            _outboxes.Add(message.With(_exchange.WallClockMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
         }
         else if (_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it was neither committed nor rolled back"))
         {
@@ -324,12 +324,14 @@ internal sealed class Dispatcher
             message.MoveTo(MessageState.Abandoned);
         }
 
-        _schedule.Add(message, _exchange.NowMs + Settings.CheckIntervalMs);
+        _schedule.Add(message, _exchange.WallClockMs + Settings.CheckIntervalMs);
     }
 }
 
 /// <summary>The last message with an identity that a partition has let pass.</summary>
-/// <param name="DueMs">The sighting stays for a window beyond this time, because duplicates from other partitions arrive when they are due.</param>
+/// <param name="DueMs">
+/// The sighting stays for a window beyond this time, because duplicates from other partitions arrive when they are due.
+/// </param>
 /// <param name="RelayedFrom">The partition of its append; -1 for this one.</param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct Sighting(long AppendedMs, long DueMs, int RelayedFrom)

@@ -86,7 +86,7 @@ internal sealed class Exchange
     public bool RunTurn(InstructionReader instructions)
     {
         _context.Instructions = instructions;
-        var nowMs = _context.NowMs;
+        var wallClockMs = _context.WallClockMs;
         var endOffset = _partition.HighWatermark.Current;
         var position = State.Position;
         _context.MustCommit = false;
@@ -94,7 +94,7 @@ internal sealed class Exchange
         if (!_dispatcher.Reroute())
         {
             _context.MustCommit |= ReadSome();
-            _dispatcher.FireDue(_context.Rules.HorizonMs(nowMs, State.Position >= endOffset ? nowMs : _readUpToMs));
+            _dispatcher.FireDue(_context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs));
         }
 
         // A backlog waits in its source, not in the outboxes.
@@ -122,7 +122,10 @@ internal sealed class Exchange
     public void DeleteOldRecords()
     {
         var log = _partition.Log;
-        var retainedFrom = Math.Min(State.Position, log.Retention.FirstRetainedOffset(_partition.HighWatermark.Current, _context.NowMs));
+        var retainedFrom = Math.Min(
+            State.Position,
+            log.Retention.FirstRetainedOffset(_partition.HighWatermark.Current, _context.WallClockMs)
+        );
         var deletable = _context.Rules.DeletableBelow(retainedFrom, Store.NeededFromOffset);
         if (deletable > log.LogStartOffset)
         {
@@ -142,7 +145,7 @@ internal sealed class Exchange
             return;
         // Copies in an expired segment would keep it on the disk.
         if (retainedFrom == log.LogEndOffset)
-            log.Roll(_context.NowMs);
+            log.Roll(_context.WallClockMs);
         if (!Store.IsMerging)
             _purgedBytes = State.RemovedBytes;
         Store.RewriteBelow(retainedFrom);
@@ -171,7 +174,7 @@ internal sealed class Exchange
             Prepared = State.Prepared,
             InDoubt = State.InDoubt,
             Undelivered = State.Unroutable + outboxes.Sum(outbox => outbox.Stored.Count),
-            LateMs = Math.Max(0, _context.NowMs - oldestMs),
+            LateMs = Math.Max(0, _context.WallClockMs - oldestMs),
             WaitReasons =
             [
                 .. outboxes.Where(outbox => outbox.WaitReason is not null).Select(outbox => $"target {outbox.Topic} {outbox.WaitReason}"),

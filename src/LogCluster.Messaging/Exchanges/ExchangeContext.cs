@@ -37,14 +37,14 @@ internal sealed class ExchangeContext(TopicPartition id, LogStore store, Instruc
 
     public ExchangeMetrics? Metrics { get; init; }
 
-    public long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+    public long WallClockMs => time.WallClockMs();
 
     /// <summary>Limits the messages that one turn routes. It shrinks with the number of bindings, because each may make a copy.</summary>
     public int RoutedBytesPerTurn => TurnBytes / Math.Max(1, Instructions.Settings.Bindings.Count / 4);
 
     public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
 
-    public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, NowMs - firstDueMs));
+    public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, WallClockMs - firstDueMs));
 }
 
 /// <summary>The parts of a node that its exchanges use. Thread-safe.</summary>

@@ -105,7 +105,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                     if (partition.Producing.HasEnoughInSync)
                         idle = exchange.RunTurn(Instructions)
                             ? TimeSpan.Zero
-                            : TimeSpan.FromMilliseconds(Math.Clamp(exchange.NextDueMs - services.Runtime.NowMs, 1, Tick.TotalMilliseconds));
+                            : TimeSpan.FromMilliseconds(
+                                Math.Clamp(exchange.NextDueMs - services.Runtime.WallClockMs, 1, Tick.TotalMilliseconds)
+                            );
                 }
 
                 if (IsTime(ref reportedAt, Tick))

@@ -9,7 +9,7 @@ public class ExchangeRules : StoreRules
     public static readonly ExchangeRules Right = new();
 
     /// <summary>Unread records may cancel a message, so the time of an exchange stands at the last record that it has read.</summary>
-    public virtual long HorizonMs(long nowMs, long readUpToMs) => Math.Min(nowMs, readUpToMs);
+    public virtual long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs);
 
     /// <summary>The records of an aborted transaction never arrive.</summary>
     public virtual bool SkipsAborted => true;

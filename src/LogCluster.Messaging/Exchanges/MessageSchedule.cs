@@ -64,9 +64,9 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     }
 
     /// <summary>Removes and returns the first messages whose time has come: about so many bytes, or one message.</summary>
-    public List<ExchangeMessage> TakeDue(long nowMs, int bytesMax)
+    public List<ExchangeMessage> TakeDue(long wallClockMs, int bytesMax)
     {
-        var due = StoreEntry.Split(_byTime.All().TakeWhile(entry => entry.Key.High <= nowMs), bytesMax).FirstOrDefault([]);
+        var due = StoreEntry.Split(_byTime.All().TakeWhile(entry => entry.Key.High <= wallClockMs), bytesMax).FirstOrDefault([]);
         if (due.Count > 0)
             _byTime.TrimThrough(due[^1].Key);
         var messages = due.Where(entry => entry.Value is not null).Select(entry => ExchangeMessages.Decode(entry.Value)).ToList();

@@ -46,7 +46,7 @@ internal sealed class Outboxes : IOutboxes
         if (!CanDeadLetter(topic))
             return false;
         Add(
-            message.With(_exchange.NowMs, (QueueHeaders.DeadTopic, topic), (QueueHeaders.DeadReason, reason)),
+            message.With(_exchange.WallClockMs, (QueueHeaders.DeadTopic, topic), (QueueHeaders.DeadReason, reason)),
             _exchange.Instructions.Settings.DeadLetterTopic!
         );
         _exchange.Count(ExchangeOutcome.DeadLetter);

@@ -105,7 +105,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
             var message = ExchangeMessages.CopyOf(records.Current);
             message.IsCopy = true;
             message.TimestampMs = records.Current.TimestampMs;
-            message.DueMs = exchange.NowMs;
+            message.DueMs = exchange.WallClockMs;
             dispatcher.Route(message);
             State.SourcePosition = message.Offset + 1;
             State.SourceEpoch = batch.Header.LeaderEpoch.Value;

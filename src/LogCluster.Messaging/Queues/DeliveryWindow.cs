@@ -50,8 +50,8 @@ public sealed class DeliveryWindow
     /// <summary>The members that hold records of <see cref="_ahead"/>, by offset. Empty unless keys are ordered.</summary>
     private readonly Dictionary<long, string> _holdersAhead;
     private readonly List<StateRange> _changes = [];
-    private long _nowMs;
-    private long _wallMs;
+    private long _monotonicMs;
+    private long _wallClockMs;
     private long _logStartOffset;
 
     public DeliveryWindow(ShareState stored, QueueSettings settings, QueueRules rules, IQueueObserver observer)
@@ -141,16 +141,15 @@ public sealed class DeliveryWindow
     }
 
     /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
-    /// <param name="nowMs">On a monotonic clock.</param>
-    public void Advance(long nowMs, long wallMs, long logStartOffset)
+    public void Advance(long monotonicMs, long wallClockMs, long logStartOffset)
     {
-        _nowMs = nowMs;
-        _wallMs = wallMs;
+        _monotonicMs = monotonicMs;
+        _wallClockMs = wallClockMs;
         _logStartOffset = logStartOffset;
         SkipTo(logStartOffset, LossReason.Retention);
-        while (_locks is [var first, ..] && first.EndMs <= nowMs)
+        while (_locks is [var first, ..] && first.EndMs <= monotonicMs)
             Release(first);
-        while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= nowMs)
+        while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= monotonicMs)
             Offer(_backingOff.Dequeue(), afterMs: 0);
         _ = NextAvailable();
         Invariant.Check(_byOffset.Count == _open.Count && WaitingCount >= _backingOff.Count + _archiving.Count);
@@ -194,7 +193,7 @@ public sealed class DeliveryWindow
     {
         var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
         record.DeliveryCount++;
-        Lock(record, held ?? new(memberId, _nowMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
+        Lock(record, held ?? new(memberId, _monotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
     }
 
     /// <summary>Archives the offsets from <see cref="EndOffset"/> to below this one, which have no record to deliver.</summary>
@@ -280,7 +279,10 @@ public sealed class DeliveryWindow
         }
     }
 
-    /// <summary>Applies nothing, and returns INVALID_RECORD_STATE, unless the member holds each record. A renewal that the settings forbid gets that error too, but the rest is applied.</summary>
+    /// <summary>
+    /// Applies nothing, and returns INVALID_RECORD_STATE, unless the member holds each record. A renewal that the settings forbid gets that
+    /// error too, but the rest is applied.
+    /// </summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
     {
         var acknowledged = new List<(OpenRecord Record, AcknowledgeType Type)>();
@@ -292,10 +294,7 @@ public sealed class DeliveryWindow
             {
                 var record = _byOffset.GetValueOrDefault(offset)?.Value;
                 var type = acknowledgement.TypeOf(offset);
-                if (
-                    record?.Holder is { } holder
-                    && _rules.MayAcknowledge(holder.MemberId, memberId)
-                )
+                if (record?.Holder is { } holder && _rules.MayAcknowledge(holder.MemberId, memberId))
                     acknowledged.Add((record, type));
                 else if (type != AcknowledgeType.Gap)
                     return ErrorCode.InvalidRecordState;
@@ -375,9 +374,9 @@ public sealed class DeliveryWindow
 
     private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
 
-    private bool IsExpired(OpenRecord record) => record.ExpiresAtMs <= _wallMs;
+    private bool IsExpired(OpenRecord record) => record.ExpiresAtMs <= _wallClockMs;
 
-    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_nowMs, Settings.LockMs));
+    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_monotonicMs, Settings.LockMs));
 
     private void Lock(OpenRecord record, Acquisition acquisition)
     {
@@ -430,7 +429,7 @@ public sealed class DeliveryWindow
         record.MoveTo(afterMs > 0 ? RecordState.BackingOff : RecordState.Available);
         // One more, because the clock counts whole milliseconds.
         if (afterMs > 0)
-            _backingOff.Enqueue(record, _nowMs + afterMs + 1);
+            _backingOff.Enqueue(record, _monotonicMs + afterMs + 1);
         else
             _available.Enqueue(record, record.Offset);
     }

@@ -21,11 +21,14 @@ public sealed class QueueLogReader(Partition partition)
 
     /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
     /// <param name="reset">The value of <c>share.auto.offset.reset</c>.</param>
-    public long FirstOffset(string reset, long nowMs)
+    public long FirstOffset(string reset, long wallClockMs)
     {
         var latest = partition.HighWatermark.Current;
         if (GroupConfigs.DurationOfReset(reset) is { } age)
-            return Math.Min(latest, partition.Log.FindByTimestamp(Math.Max(0, nowMs - (long)age.TotalMilliseconds))?.Offset ?? latest);
+            return Math.Min(
+                latest,
+                partition.Log.FindByTimestamp(Math.Max(0, wallClockMs - (long)age.TotalMilliseconds))?.Offset ?? latest
+            );
         return reset == "earliest" ? partition.Log.LogStartOffset : latest;
     }
 

@@ -12,7 +12,7 @@ public class QueueRules
     public virtual bool MayAcknowledge(string holder, string member) => holder == member;
 
     /// <summary>A member has its record alone for the whole lock duration.</summary>
-    public virtual long LockEndMs(long nowMs, int lockMs) => nowMs + lockMs;
+    public virtual long LockEndMs(long monotonicMs, int lockMs) => monotonicMs + lockMs;
 
     public virtual bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit;
 

@@ -41,7 +41,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
     private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
 
-    /// <summary>The zero of <see cref="NowMs"/>, on the monotonic clock.</summary>
+    /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
     private readonly long _createdAt = services.Time.GetTimestamp();
 
     /// <summary>Advances when the loop should look for changes.</summary>
@@ -99,7 +99,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;
 
-    private long NowMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
+    private long MonotonicMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
     public async Task RunAsync()
@@ -205,7 +205,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         Use(window =>
         {
             var open = Math.Max(0, partition.HighWatermark.Current - window.StartOffset - window.DoneCount);
-            var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs ? Math.Max(0, services.Runtime.NowMs - writtenMs) : 0;
+            var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs
+                ? Math.Max(0, services.Runtime.WallClockMs - writtenMs)
+                : 0;
             return new QueueFigures(
                 Math.Max(0, open - window.AcquiredCount - window.WaitingCount),
                 window.AcquiredCount,
@@ -229,13 +231,13 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         if (error != ErrorCode.None)
             return error;
         var settings = group.Settings;
-        var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, services.Runtime.NowMs);
+        var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, services.Runtime.WallClockMs);
         var window = new DeliveryWindow(state with { StartOffset = startOffset }, settings, services.Rules, group);
         lock (_lock)
         {
             Invariant.Check(_window is null && _writeCount == 0);
             _window = window;
-            _loopDueMs = NowMs;
+            _loopDueMs = MonotonicMs;
             _written = state with
             {
                 Ranges = [],
@@ -273,7 +275,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private ShareState? NextChange(DeliveryWindow window)
     {
         Invariant.Check(_lock.IsHeldByCurrentThread);
-        _loopDueMs = NowMs;
+        _loopDueMs = MonotonicMs;
         // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = Fill(window, wanted: 1);
         var last = _written.Notes!;
@@ -284,11 +286,11 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             && last.WaitReason == waitReason
             && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
                 == (window.AcquiredCount, window.WaitingCount, window.DeadCount, InFlight);
-        if (isSame && NowMs < _verifyAtMs)
+        if (isSame && MonotonicMs < _verifyAtMs)
             return null;
         Invariant.Check(_stored.Current == _writeCount);
         _writeCount++;
-        _verifyAtMs = NowMs + VerifyIntervalMs;
+        _verifyAtMs = MonotonicMs + VerifyIntervalMs;
         _mustWrite = false;
         if (isSame)
             return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
@@ -363,8 +365,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
     private TimeSpan ScheduleLoop(DeliveryWindow window)
     {
-        var sleepMs = Math.Clamp(window.NextDueMs - NowMs, 1, window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs);
-        _loopDueMs = NowMs + sleepMs;
+        var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs);
+        _loopDueMs = MonotonicMs + sleepMs;
         return TimeSpan.FromMilliseconds(sleepMs);
     }
 
@@ -373,10 +375,10 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private void Advance(DeliveryWindow window)
     {
         Invariant.Check(_writeCount - _stored.Current is 0 or 1 && _written.Notes is not null);
-        var nowMs = NowMs;
-        if (nowMs - _loopDueMs > window.Settings.StallMs)
+        var monotonicMs = MonotonicMs;
+        if (monotonicMs - _loopDueMs > window.Settings.StallMs)
             window.Excuse(memberId: null);
-        window.Advance(nowMs, services.Runtime.NowMs, partition.Log.LogStartOffset);
+        window.Advance(monotonicMs, services.Runtime.WallClockMs, partition.Log.LogStartOffset);
     }
 
     /// <summary>Runs on the window at the current time. Returns the default before there is one.</summary>

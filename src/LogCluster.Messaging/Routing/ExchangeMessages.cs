@@ -69,13 +69,13 @@ internal static class ExchangeMessages
     public static string? TextOf(ReadOnlyMemory<byte>? bytes) => bytes is { } text ? Encoding.UTF8.GetString(text.Span) : null;
 
     /// <summary>A copy with more headers that is due now, for a check-back or a dead letter.</summary>
-    public static ExchangeMessage With(this ExchangeMessage message, long nowMs, params (string Name, string Value)[] headers) =>
+    public static ExchangeMessage With(this ExchangeMessage message, long wallClockMs, params (string Name, string Value)[] headers) =>
         new()
         {
             Offset = message.Offset,
-            DueMs = nowMs,
+            DueMs = wallClockMs,
             IsCopy = message.IsCopy,
-            TimestampMs = message.IsCopy ? nowMs : 0,
+            TimestampMs = message.IsCopy ? wallClockMs : 0,
             AppendedMs = message.AppendedMs,
             RelayedFrom = message.RelayedFrom,
             Id = message.Id,

@@ -18,7 +18,9 @@ namespace LogCluster.Messaging.Routing;
 /// </summary>
 internal static class Relays
 {
-    /// <summary>Makes an instruction. Its value is the key of the messages that it concerns, and its own key only leads to the partition.</summary>
+    /// <summary>
+    /// Makes an instruction. Its value is the key of the messages that it concerns, and its own key only leads to the partition.
+    /// </summary>
     /// <param name="upToMs">It spares messages that were appended later.</param>
     public static ExchangeMessage Instruction(
         ExchangeMessage original,

@@ -48,9 +48,9 @@ public sealed class InternalProducer(
             BaseSequence = batch.Sequence,
             Codec = batch.Records[0].Codec,
         };
-        var nowMs = runtime.NowMs;
+        var wallClockMs = runtime.WallClockMs;
         foreach (var record in batch.Records)
-            builder.Append(record.TimestampMs ?? nowMs, record.Key, record.Value, record.Headers);
+            builder.Append(record.TimestampMs ?? wallClockMs, record.Key, record.Value, record.Headers);
         var bytes = builder.Build().ToArray();
         var target = new TopicIdPartition(topicId, batch.Partition);
         return await router.CallAsync(

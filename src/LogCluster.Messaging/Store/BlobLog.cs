@@ -45,7 +45,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
             var key = new ControlRecordKey(
                 message is StoreRoot && blob.IsEmpty ? ControlRecordType.StoreRoot : ControlRecordType.StoreFragment
             );
-            batch.Append(time.GetUtcNow().ToUnixTimeMilliseconds(), key.ToArray(), new NullableBytes(value.Span));
+            batch.Append(time.WallClockMs(), key.ToArray(), new NullableBytes(value.Span));
             address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log takes no appends");
         }
 

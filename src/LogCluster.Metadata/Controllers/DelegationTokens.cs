@@ -14,7 +14,7 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides the requests that create, renew and expire delegation tokens (KIP-48, KIP-373). The handlers have checked how the caller logged
 /// in, and whether it may act for the owner. For one command.
 /// </summary>
-public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, long nowMs)
+public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, long wallClockMs)
 {
     /// <summary>Every user may create tokens, and each stays in the metadata of all nodes.</summary>
     private const int TokensPerRequesterMax = 10_000;
@@ -54,7 +54,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             Owner = $"{OwnerOf(request, requester)}",
             Requester = $"{requester}",
             Renewers = request.Renewers.ConvertAll(renewer => $"{new Principal(renewer.PrincipalType, renewer.PrincipalName)}"),
-            IssueTimestamp = nowMs,
+            IssueTimestamp = wallClockMs,
             MaxTimestamp = maxMs,
             ExpirationTimestamp = Math.Min(maxMs, After(config.DelegationTokenExpiryTimeMs)),
         };
@@ -67,7 +67,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         {
             TokenId = tokenId,
             Hmac = CredentialsImage.HmacOf(tokenId, _secretKey),
-            IssueTimestampMs = nowMs,
+            IssueTimestampMs = wallClockMs,
             ExpiryTimestampMs = token.ExpirationTimestamp,
             MaxTimestampMs = maxMs,
         };
@@ -92,7 +92,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         if (error != ErrorCode.None)
             return new ExpireDelegationTokenResponse { ErrorCode = error };
         if (request.ExpiryTimePeriodMs < 0)
-            return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = nowMs }, [Removal(token!)]);
+            return new MetadataDecision<ExpireDelegationTokenResponse>(new() { ExpiryTimestampMs = wallClockMs }, [Removal(token!)]);
         if (HasExpired(token!))
             return new ExpireDelegationTokenResponse { ErrorCode = ErrorCode.DelegationTokenExpired };
         var changed = ExpiringAfter(token!, request.ExpiryTimePeriodMs);
@@ -119,7 +119,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             return;
         timers.Schedule(isSoon ? 1 : (long)NodeConfig.ForTimer(config.DelegationTokenExpiryCheckInterval).TotalMilliseconds, () =>
         {
-            var removals = new DelegationTokens(state.Image.Credentials, config, timers.NowMs).RemoveExpired();
+            var removals = new DelegationTokens(state.Image.Credentials, config, timers.WallClockMs).RemoveExpired();
             ScheduleRemoval(state, timers, isSoon: removals.Count > 0);
             return new MetadataDecision<NoReply>(default, removals);
         });
@@ -144,11 +144,11 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
             _ => ErrorCode.DelegationTokenOwnerMismatch,
         };
 
-    private bool HasExpired(DelegationTokenRecord token) => Math.Min(token.ExpirationTimestamp, token.MaxTimestamp) < nowMs;
+    private bool HasExpired(DelegationTokenRecord token) => Math.Min(token.ExpirationTimestamp, token.MaxTimestamp) < wallClockMs;
 
     private long AtMost(long wantedMs, string key) => wantedMs > 0 ? Math.Min(wantedMs, config.Long(key)) : config.Long(key);
 
-    private long After(long periodMs) => nowMs + Math.Min(periodMs, long.MaxValue - nowMs);
+    private long After(long periodMs) => wallClockMs + Math.Min(periodMs, long.MaxValue - wallClockMs);
 
     private static RemoveDelegationTokenRecord Removal(DelegationTokenRecord token) => new() { TokenId = token.TokenId };
 

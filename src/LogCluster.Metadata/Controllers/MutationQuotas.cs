@@ -11,7 +11,10 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
 {
-    private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(() => new(), (account, nowMs) => account.FullAtMs <= nowMs);
+    private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(
+        () => new(),
+        (account, monotonicMs) => account.FullAtMs <= monotonicMs
+    );
 
     /// <summary>Returns how many partitions a request may create or delete; null for a request without a quota.</summary>
     public MutationAllowance? Open(MutatingClient? client)
@@ -58,7 +61,8 @@ internal sealed class MutationAllowance(MutationAllowance.Account account, doubl
 
         public double FullAtMs { get; private set; }
 
-        public void SetRate(double rate, long nowMs) => (FullAtMs, _rate) = (nowMs + (Math.Max(0, FullAtMs - nowMs) * _rate / rate), rate);
+        public void SetRate(double rate, long monotonicMs) =>
+            (FullAtMs, _rate) = (monotonicMs + (Math.Max(0, FullAtMs - monotonicMs) * _rate / rate), rate);
 
         public void Spend(int partitions) => FullAtMs += Math.Min(partitions * 1_000.0 / _rate, long.MaxValue);
     }

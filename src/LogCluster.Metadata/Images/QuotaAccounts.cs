@@ -18,10 +18,10 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
 
     public int Count => _accounts.Count;
 
-    public TAccount Open(Quota quota, QuotaEntity client, long nowMs)
+    public TAccount Open(Quota quota, QuotaEntity client, long monotonicMs)
     {
-        if (nowMs - _sweptAtMs >= SweepIntervalMs)
-            Sweep(nowMs);
+        if (monotonicMs - _sweptAtMs >= SweepIntervalMs)
+            Sweep(monotonicMs);
         var clientId = client.ClientId is { Length: > ClientIdLengthMax } id ? id[..ClientIdLengthMax] : client.ClientId;
         var holder = new QuotaEntity(
             quota.Entity.User is null ? null : client.User,
@@ -36,12 +36,12 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
         return account;
     }
 
-    private void Sweep(long nowMs)
+    private void Sweep(long monotonicMs)
     {
-        _sweptAtMs = nowMs;
+        _sweptAtMs = monotonicMs;
         foreach (var (key, account) in _accounts)
         {
-            if (isIdle(account, nowMs))
+            if (isIdle(account, monotonicMs))
                 _accounts.Remove(key);
         }
     }

@@ -147,7 +147,7 @@ public sealed partial class MetadataQuorum : IDisposable
     )
     {
         var directory = directories.Metadata;
-        var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.NowMs, settings.MakesItsOwnCluster);
+        var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.WallClockMs, settings.MakesItsOwnCluster);
         var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, rules);
         if (settings.MakesItsOwnCluster && quorum.Raft.LogEndOffset == 0 && directories.Logs.FirstOrDefault() is { } orphan)
         {

@@ -74,10 +74,10 @@ public sealed class StopCheck(
             if (await quorum.Applied.WaitForAsync(described.HighWatermark, Patience) != WaitOutcome.Reached)
                 return new StopSafety(["This node does not have the latest metadata."], []);
             // The leader has its own log, so its time is the present.
-            var nowMs = described.CurrentVoters.Max(voter => voter.LastCaughtUpTimestamp);
+            var wallClockMs = described.CurrentVoters.Max(voter => voter.LastCaughtUpTimestamp);
             var voters = described.CurrentVoters.ConvertAll(voter => new VoterAtStop(
                 new NodeId(voter.ReplicaId),
-                nowMs - voter.LastCaughtUpTimestamp <= quorum.FetchTimeoutMs
+                wallClockMs - voter.LastCaughtUpTimestamp <= quorum.FetchTimeoutMs
             ));
             return Of(metadata.Current, voters, described.StoppingNodes.ConvertAll(id => new NodeId(id)));
         }

@@ -29,10 +29,10 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     /// <summary>The most urgent verdicts of the latest sampling round.</summary>
     public IReadOnlyList<(string Group, Condition Condition)> Verdicts { get; private set; } = [];
 
-    private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long WallClockMs => time.WallClockMs();
 
     public void OnJoined(string groupId, ClientIdentity client) =>
-        Change(groupId, memory => memory.After(new ClientJoin(NowMs, MemberSample.ClientOf(client.ClientId, client.Host))));
+        Change(groupId, memory => memory.After(new ClientJoin(WallClockMs, MemberSample.ClientOf(client.ClientId, client.Host))));
 
     public void OnWaiting(GroupWait wait) =>
         Change(wait.GroupId, memory => memory with { Awaited = Excerpt.OfNames([.. wait.Missing.Select(Excerpt.Of)]) });
@@ -72,7 +72,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             return null;
         return new()
         {
-            NowMs = verdict?.Sample.AtMs ?? NowMs,
+            WallClockMs = verdict?.Sample.AtMs ?? WallClockMs,
             WindowMs = windowMs,
             IsHeld = summary is { IsHeld: true },
             IsHoldEffective = summary is { IsHoldEffective: true },

@@ -68,8 +68,8 @@ public sealed class GroupSampler(
                 topic => Retention.Of(new TopicConfigs(config.Current, image.ConfigsOf(ConfigResource.Topic(topic))).Text),
                 StringComparer.Ordinal
             );
-        var nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-        var samples = found.ConvertAll(group => group.ToSample(nowMs, logs, retentions));
+        var wallClockMs = time.WallClockMs();
+        var samples = found.ConvertAll(group => group.ToSample(wallClockMs, logs, retentions));
         var records = await FindRecordsAsync(
             samples
                 .SelectMany(group => group.Partitions.Where(partition => needsRecord(group.Group, partition)))
@@ -80,7 +80,7 @@ public sealed class GroupSampler(
 
         PartitionSample WithRecord(PartitionSample partition) =>
             PositionOf(partition) is { } position && records.TryGetValue(position, out var first)
-                ? partition.WithFirstRecord(first.Offset < partition.LastStableOffset ? first.TimestampMs : null, nowMs)
+                ? partition.WithFirstRecord(first.Offset < partition.LastStableOffset ? first.TimestampMs : null, wallClockMs)
                 : partition;
     }
 
@@ -138,7 +138,7 @@ public sealed class GroupSampler(
     )
     {
         public GroupSample ToSample(
-            long nowMs,
+            long wallClockMs,
             IReadOnlyDictionary<TopicPartition, ReadableOffsets> logs,
             Dictionary<string, Retention> retentions
         )
@@ -148,7 +148,7 @@ public sealed class GroupSampler(
                 MemberSample.ClientOf(member.Client.ClientId, member.Client.Host),
                 member.Partitions
             ));
-            return new(Id, nowMs, [.. members], Partitions.ConvertAll(SampleOf))
+            return new(Id, wallClockMs, [.. members], Partitions.ConvertAll(SampleOf))
             {
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
                 IsHeld = Summary.IsHoldEffective,

@@ -97,7 +97,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         lock (_lock)
         {
-            var nowMs = runtime.NowMs;
+            var wallClockMs = runtime.WallClockMs;
             foreach (
                 var over in _failed
                     .Where(failed => failed.Value <= runtime.Time.MonotonicMs() || failed.Key.IsClosed)
@@ -107,24 +107,24 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
                 _failed.Remove(over);
             if (_busy.Count >= live.Current.LogCleanerThreads)
                 return null;
-            if (TakeDue(nowMs) is { } next)
+            if (TakeDue(wallClockMs) is { } next)
                 return next;
             var due =
                 from partition in partitions.All
-                let range = DueRangeOf(partition, nowMs)
+                let range = DueRangeOf(partition, wallClockMs)
                 where range is not null
                 orderby range.Value.IsOverdue descending, range.Value.DirtyRatio descending
                 select partition;
             _due = new(due);
-            return TakeDue(nowMs);
+            return TakeDue(wallClockMs);
         }
     }
 
-    private (Partition Partition, CompactionRange Range)? TakeDue(long nowMs)
+    private (Partition Partition, CompactionRange Range)? TakeDue(long wallClockMs)
     {
         while (_due.TryDequeue(out var partition))
         {
-            if (DueRangeOf(partition, nowMs) is not { } range)
+            if (DueRangeOf(partition, wallClockMs) is not { } range)
                 continue;
             _busy.Add(partition);
             return (partition, range);
@@ -136,11 +136,11 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     /// <summary>
     /// Returns the part of a log that is due for compaction. Null if the log needs no compaction, or cannot have one now.
     /// </summary>
-    private CompactionRange? DueRangeOf(Partition partition, long nowMs) =>
+    private CompactionRange? DueRangeOf(Partition partition, long wallClockMs) =>
         partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false }
         && !_busy.Contains(partition)
         && !_failed.ContainsKey(partition)
-        && FindRange(partition, nowMs) is { } range
+        && FindRange(partition, wallClockMs) is { } range
         && (range.IsOverdue || range.DirtyRatio > partition.Log.Config.MinCleanableRatio)
             ? range
             : null;
@@ -148,11 +148,11 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     /// <summary>
     /// Finds the part of a log that can be compacted. Null also for a log that cannot be read. The others do not wait for it.
     /// </summary>
-    private CompactionRange? FindRange(Partition partition, long nowMs)
+    private CompactionRange? FindRange(Partition partition, long wallClockMs)
     {
         try
         {
-            return CompactionRange.Find(partition.Log, partition.HighWatermark.Current, nowMs);
+            return CompactionRange.Find(partition.Log, partition.HighWatermark.Current, wallClockMs);
         }
         catch (Exception e)
         {
@@ -201,7 +201,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         var config = live.Current;
         var keysBytesMax = config.LogCleanerDedupeBufferSize / Math.Max(1, config.LogCleanerThreads);
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
-        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.NowMs)
+        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.WallClockMs)
         {
             Damaged = partition.Faults.ReportDamage,
         };

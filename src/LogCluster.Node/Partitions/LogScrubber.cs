@@ -50,7 +50,7 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
                 var startedAt = runtime.Time.GetTimestamp();
                 // Each start begins with another log, so that a node that restarts often reaches all of them, too.
                 var all = partitions.All;
-                var first = (int)(runtime.NowMs % Math.Max(1, all.Count));
+                var first = (int)(runtime.WallClockMs % Math.Max(1, all.Count));
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
                     await ScrubAsync(partition);
                 do await Task.Delay(ClampDelay(live.Current.ScrubInterval), runtime.Time, _stop.Token);

@@ -70,7 +70,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Called with a partition that stays offline, and the id of the missing directory that had its only replica.</summary>
     public Action<TopicPartition, Uuid>? DirectoryMissing { get; init; }
 
-    private long NowMs => context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long WallClockMs => context.Time.WallClockMs();
 
     /// <summary>The partitions on this node, in order of topic and partition.</summary>
     public IReadOnlyList<Partition> All => [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
@@ -292,7 +292,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
 
         if (directories.Find(name) is null)
-            directories.RecoverFuture(name, topicId, assigned, NowMs);
+            directories.RecoverFuture(name, topicId, assigned, WallClockMs);
         if (directories.Find(name) is null && IsOnlyReplicaMissing(placed))
         {
             if (_unavailable.TryAdd((topicId, name.Partition), true))
@@ -306,7 +306,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             name,
             topicId,
             settings.Log,
-            NowMs,
+            WallClockMs,
             _preferredDirectories.Remove(name, out var preferred) ? preferred : assigned
         );
         _unavailable.TryRemove((topicId, name.Partition), out _);

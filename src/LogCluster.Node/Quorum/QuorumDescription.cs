@@ -64,8 +64,8 @@ public sealed class QuorumDescription(RaftDriver raft, IReadOnlyList<VoterEndpoi
     {
         if (voter.Id == raft.Self.Id)
         {
-            var nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
-            return State(new QuorumView.Replica(voter, view.LogEndOffset, nowMs, nowMs));
+            var wallClockMs = time.WallClockMs();
+            return State(new QuorumView.Replica(voter, view.LogEndOffset, wallClockMs, wallClockMs));
         }
 
         var known = view.Replicas.Where(replica => replica.Key.Matches(voter)).MaxBy(replica => replica.LastFetchMs);

@@ -16,7 +16,7 @@ public sealed class QuorumRecords : IQuorumRecordFormat
 
     public void AppendLeaderChange(
         RecordBatchBuilder batch,
-        long nowMs,
+        long wallClockMs,
         NodeId leader,
         IReadOnlyList<ReplicaKey> voters,
         IReadOnlyList<ReplicaKey> granting
@@ -28,17 +28,17 @@ public sealed class QuorumRecords : IQuorumRecordFormat
             Voters = [.. voters.Select(Voter)],
             GrantingVoters = [.. granting.Select(Voter)],
         };
-        Append(batch, nowMs, ControlRecordType.LeaderChange, message);
+        Append(batch, wallClockMs, ControlRecordType.LeaderChange, message);
     }
 
     // Version 0 has no directories. Kafka writes version 0 under any kraft.version.
     private static LeaderChangeMessage.Voter Voter(ReplicaKey key) => new() { VoterId = key.Id.Value };
 
-    public void AppendVersion(RecordBatchBuilder batch, long nowMs) =>
-        Append(batch, nowMs, ControlRecordType.KRaftVersion, new KRaftVersionRecord { KRaftVersion = KRaftVersion });
+    public void AppendVersion(RecordBatchBuilder batch, long wallClockMs) =>
+        Append(batch, wallClockMs, ControlRecordType.KRaftVersion, new KRaftVersionRecord { KRaftVersion = KRaftVersion });
 
-    public void AppendVoters(RecordBatchBuilder batch, long nowMs, VoterSet voters) =>
-        Append(batch, nowMs, ControlRecordType.KRaftVoters, new VotersRecord { Voters = [.. voters.Voters.Select(VoterRecord)] });
+    public void AppendVoters(RecordBatchBuilder batch, long wallClockMs, VoterSet voters) =>
+        Append(batch, wallClockMs, ControlRecordType.KRaftVoters, new VotersRecord { Voters = [.. voters.Voters.Select(VoterRecord)] });
 
     private static VotersRecord.Voter VoterRecord(Voter voter) =>
         new()
@@ -65,11 +65,16 @@ public sealed class QuorumRecords : IQuorumRecordFormat
         );
     }
 
-    public void AppendSnapshotHeader(RecordBatchBuilder batch, long nowMs, long lastLogTimestampMs) =>
-        Append(batch, nowMs, ControlRecordType.SnapshotHeader, new SnapshotHeaderRecord { LastContainedLogTimestamp = lastLogTimestampMs });
+    public void AppendSnapshotHeader(RecordBatchBuilder batch, long wallClockMs, long lastLogTimestampMs) =>
+        Append(
+            batch,
+            wallClockMs,
+            ControlRecordType.SnapshotHeader,
+            new SnapshotHeaderRecord { LastContainedLogTimestamp = lastLogTimestampMs }
+        );
 
-    public void AppendSnapshotFooter(RecordBatchBuilder batch, long nowMs) =>
-        Append(batch, nowMs, ControlRecordType.SnapshotFooter, new SnapshotFooterRecord());
+    public void AppendSnapshotFooter(RecordBatchBuilder batch, long wallClockMs) =>
+        Append(batch, wallClockMs, ControlRecordType.SnapshotFooter, new SnapshotFooterRecord());
 
     public long ReadSnapshotHeader(ReadOnlySpan<byte> value)
     {
@@ -80,11 +85,11 @@ public sealed class QuorumRecords : IQuorumRecordFormat
             : record.LastContainedLogTimestamp;
     }
 
-    private static void Append<TMessage>(RecordBatchBuilder batch, long nowMs, ControlRecordType type, TMessage message)
+    private static void Append<TMessage>(RecordBatchBuilder batch, long wallClockMs, ControlRecordType type, TMessage message)
         where TMessage : IMessage
     {
         using var value = new WireWriter();
         message.Write(value, version: 0);
-        batch.Append(nowMs, new ControlRecordKey(type).ToArray(), value.WrittenMemory);
+        batch.Append(wallClockMs, new ControlRecordKey(type).ToArray(), value.WrittenMemory);
     }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -31,7 +32,7 @@ public sealed class ClientQuotas : IConnectionRates
         Time = time;
         var samples = live.Current.QuotaWindowNum;
         SampleMs = live.Current.QuotaWindowSizeSeconds * 1_000L;
-        _accounts = new(() => new(samples, SampleMs), (rate, nowMs) => rate.IsIdle(nowMs));
+        _accounts = new(() => new(samples, SampleMs), (rate, monotonicMs) => rate.IsIdle(monotonicMs));
         _connections = new(samples, SampleMs);
     }
 
@@ -42,7 +43,7 @@ public sealed class ClientQuotas : IConnectionRates
     /// <summary>The length of one sample of a rate: <c>quota.window.size.seconds</c>.</summary>
     internal long SampleMs { get; }
 
-    private long NowMs => (long)Time.GetElapsedTime(0).TotalMilliseconds;
+    private long MonotonicMs => Time.MonotonicMs();
 
     /// <summary>Begins to measure the time of a request. Null while the cluster has no quota, and for the request of a node.</summary>
     /// <param name="isProduce">Nodes produce only what clients have sent, so a node's client id excuses no such request.</param>
@@ -91,10 +92,10 @@ public sealed class ClientQuotas : IConnectionRates
     {
         lock (_lock)
         {
-            var nowMs = NowMs;
-            var rate = _accounts.Open(quota, client, nowMs);
-            rate.Record(amount, nowMs);
-            return rate.ExcessMs(quota.Rate, nowMs);
+            var monotonicMs = MonotonicMs;
+            var rate = _accounts.Open(quota, client, monotonicMs);
+            rate.Record(amount, monotonicMs);
+            return rate.ExcessMs(quota.Rate, monotonicMs);
         }
     }
 
@@ -107,22 +108,22 @@ public sealed class ClientQuotas : IConnectionRates
             return default;
         lock (_lock)
         {
-            var nowMs = NowMs;
+            var monotonicMs = MonotonicMs;
             if (ofAddress is { } quota)
             {
                 // A refused connection does not count, or a client that retries would never get in, and would hold up all others.
-                var rate = _accounts.Open(quota, client, nowMs);
-                if (rate.ExcessMs(quota.Rate, nowMs, further: 1) > 0)
+                var rate = _accounts.Open(quota, client, monotonicMs);
+                if (rate.ExcessMs(quota.Rate, monotonicMs, further: 1) > 0)
                 {
                     _metrics?.Throttled(QuotaKeys.Connections, pauseMs: 0);
                     return ($"its address has exceeded its {QuotaKeys.Connections}", TimeSpan.Zero);
                 }
 
-                rate.Record(1, nowMs);
+                rate.Record(1, monotonicMs);
             }
 
-            _connections.Record(1, nowMs);
-            var pauseMs = Math.Min(_connections.ExcessMs(ofAll, nowMs), SampleMs);
+            _connections.Record(1, monotonicMs);
+            var pauseMs = Math.Min(_connections.ExcessMs(ofAll, monotonicMs), SampleMs);
             if (pauseMs > 0)
                 _metrics?.Throttled(QuotaKeys.Connections, pauseMs);
             return (null, TimeSpan.FromMilliseconds(pauseMs));

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.Node.Records;
@@ -75,7 +76,7 @@ public sealed class TrafficHistory(TimeProvider time)
         }
     }
 
-    private static long StartOf(TimeProvider time) => time.GetUtcNow().ToUnixTimeMilliseconds() / PeriodMs * PeriodMs;
+    private static long StartOf(TimeProvider time) => time.WallClockMs() / PeriodMs * PeriodMs;
 
     private sealed class Period(long startMs)
     {

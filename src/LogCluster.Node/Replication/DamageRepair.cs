@@ -19,7 +19,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
 
     private readonly PeerClient _client = new(dialer, $"broker-{self}-repair", time);
 
-    private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long WallClockMs => time.WallClockMs();
 
     /// <summary>Repairs all damage that is known now.</summary>
     public async Task<RepairOutcome> RunAsync(Partition partition)
@@ -28,7 +28,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
         {
             while (partition.Faults.Damage is { } damage)
             {
-                using var repair = SegmentRepair.Begin(partition.Log, damage.Offset, NowMs);
+                using var repair = SegmentRepair.Begin(partition.Log, damage.Offset, WallClockMs);
                 var outcome = repair is null ? RepairOutcome.Impossible : await CopyAsync(partition, repair);
                 if (outcome != RepairOutcome.Done)
                     return outcome;

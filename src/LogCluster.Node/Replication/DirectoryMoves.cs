@@ -34,7 +34,7 @@ public sealed partial class DirectoryMoves(
     /// <summary>When the controller was last notified of the new directory of a replica. Used by the loop only.</summary>
     private readonly Dictionary<(PartitionLog Log, LogDirectory Target), long> _assignedAt = [];
 
-    private long NowMs => time.GetUtcNow().ToUnixTimeMilliseconds();
+    private long WallClockMs => time.WallClockMs();
 
     /// <summary>
     /// Begins a move, which replaces one that is under way. A move to the replica's own directory only ends that one. Throws
@@ -45,7 +45,7 @@ public sealed partial class DirectoryMoves(
         var replaced = directories.FindMove(partition.Log);
         try
         {
-            directories.BeginMove(partition.Log, target, partition.TopicId, NowMs);
+            directories.BeginMove(partition.Log, target, partition.TopicId, WallClockMs);
         }
         finally
         {
@@ -100,7 +100,7 @@ public sealed partial class DirectoryMoves(
 
         try
         {
-            var error = move.CopyNext(NowMs, out var bytes);
+            var error = move.CopyNext(WallClockMs, out var bytes);
             quota.Record(bytes);
             if (error == ErrorCode.CorruptMessage)
                 partition.Faults.ReportDamage(move.NextOffset);
@@ -131,7 +131,7 @@ public sealed partial class DirectoryMoves(
             ?.DirectoryOf(self);
         if (known == move.Target.Id)
         {
-            if (directories.TryFinish(move, NowMs))
+            if (directories.TryFinish(move, WallClockMs))
                 LogReplicaMoved(partition.TopicPartition, move.Target.Path);
         }
         else if (!_assignedAt.TryGetValue((move.Log, move.Target), out var at) || time.GetElapsedTime(at) > AssignmentInterval)
@@ -149,7 +149,7 @@ public sealed partial class DirectoryMoves(
             return;
         LogReplicaMoveFailed(partition.TopicPartition, move.Target.Path, fault.Message);
         AssignCurrent(partition);
-        directories.EndMove(move.Log, NowMs);
+        directories.EndMove(move.Log, WallClockMs);
     }
 
     [LoggerMessage(

@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Runtime;
 
@@ -66,14 +67,14 @@ public sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan sa
         set => Volatile.Write(ref _limit, value);
     }
 
-    private long NowMs => (long)time.GetElapsedTime(0).TotalMilliseconds;
+    private long MonotonicMs => time.MonotonicMs();
 
     public void Record(long bytes)
     {
         if (bytes == 0)
             return;
         lock (_lock)
-            _rate.Record(bytes, NowMs);
+            _rate.Record(bytes, MonotonicMs);
     }
 
     public bool IsExceeded
@@ -83,7 +84,7 @@ public sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan sa
             if (Limit == Unlimited)
                 return false;
             lock (_lock)
-                return _rate.ExcessMs(Limit, NowMs) > 0;
+                return _rate.ExcessMs(Limit, MonotonicMs) > 0;
         }
     }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
@@ -27,7 +28,7 @@ public sealed record NodeRuntime(
     public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());
 
     /// <summary>Milliseconds since 1970.</summary>
-    public long NowMs => Time.GetUtcNow().ToUnixTimeMilliseconds();
+    public long WallClockMs => Time.WallClockMs();
 
     /// <summary>A source of random numbers for one owner: no source is thread-safe.</summary>
     public Random OwnRandom() => new(Random.Next());

@@ -7,40 +7,40 @@ internal sealed class SampledRate(int samples, long sampleMs)
     private (long StartMs, long Amount)? _current;
     private long _total;
 
-    public void Record(long amount, long nowMs)
+    public void Record(long amount, long monotonicMs)
     {
         if (amount == 0)
             return;
-        Age(nowMs);
-        _current = _current is var (startMs, counted) ? (startMs, counted + amount) : (nowMs, amount);
+        Age(monotonicMs);
+        _current = _current is var (startMs, counted) ? (startMs, counted + amount) : (monotonicMs, amount);
         _total += amount;
     }
 
-    public bool IsIdle(long nowMs)
+    public bool IsIdle(long monotonicMs)
     {
-        Age(nowMs);
+        Age(monotonicMs);
         return _total == 0;
     }
 
     /// <summary>The pause after which the rate is down to a limit for one second; zero if it is not above it.</summary>
     /// <param name="further">Counts as if it had been recorded.</param>
-    public double ExcessMs(double limit, long nowMs, long further = 0)
+    public double ExcessMs(double limit, long monotonicMs, long further = 0)
     {
-        Age(nowMs);
-        var oldestMs = _full.TryPeek(out var oldest) ? oldest.StartMs : _current?.StartMs ?? nowMs;
+        Age(monotonicMs);
+        var oldestMs = _full.TryPeek(out var oldest) ? oldest.StartMs : _current?.StartMs ?? monotonicMs;
         var neededMs = (_total + further) * 1_000.0 / limit;
-        return neededMs > Math.Max(nowMs - oldestMs, sampleMs) ? neededMs - (nowMs - oldestMs) : 0;
+        return neededMs > Math.Max(monotonicMs - oldestMs, sampleMs) ? neededMs - (monotonicMs - oldestMs) : 0;
     }
 
-    private void Age(long nowMs)
+    private void Age(long monotonicMs)
     {
-        if (_current is { } current && nowMs - current.StartMs >= sampleMs)
+        if (_current is { } current && monotonicMs - current.StartMs >= sampleMs)
         {
             _full.Enqueue(current);
             _current = null;
         }
 
-        while (_full.TryPeek(out var oldest) && (nowMs - oldest.StartMs >= samples * sampleMs || _full.Count >= samples))
+        while (_full.TryPeek(out var oldest) && (monotonicMs - oldest.StartMs >= samples * sampleMs || _full.Count >= samples))
             _total -= _full.Dequeue().Amount;
     }
 }

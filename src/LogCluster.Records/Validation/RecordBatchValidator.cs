@@ -17,13 +17,13 @@ public static class RecordBatchValidator
 
     /// <param name="records">The records field of one partition: exactly one batch. An incomplete batch after it is ignored.</param>
     /// <param name="produceVersion">The version of the Produce request; pass the newest for batches of the broker itself.</param>
-    /// <param name="nowMs">The broker's wall clock, to check timestamps.</param>
+    /// <param name="wallClockMs">The broker's wall clock, to check timestamps.</param>
     public static ValidatedBatch Validate(
         Memory<byte> records,
         BatchValidationOptions options,
         AppendOrigin origin,
         int produceVersion,
-        long nowMs
+        long wallClockMs
     )
     {
         ArgumentNullException.ThrowIfNull(options);
@@ -33,7 +33,7 @@ public static class RecordBatchValidator
         if (rejected is { } verdict)
             return verdict;
 
-        using var walker = new RecordWalker(batch, options, nowMs);
+        using var walker = new RecordWalker(batch, options, wallClockMs);
         var walk = walker.Run();
         var target = options.Codec ?? batch.Header.Codec;
         rejected = CheckRecords(walk, isStoredAsSent: target == CompressionCodec.None && !batch.Header.IsCompressed);

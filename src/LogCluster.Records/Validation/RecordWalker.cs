@@ -15,15 +15,17 @@ internal ref struct RecordWalker
     private readonly int _recordBytesMax;
     private PayloadWindow _window;
 
-    public RecordWalker(scoped in RecordBatchView batch, BatchValidationOptions options, long nowMs)
+    public RecordWalker(scoped in RecordBatchView batch, BatchValidationOptions options, long wallClockMs)
     {
         _header = batch.Header;
         _options = options;
         _recordBytesMax = _header.IsCompressed ? options.DecompressedRecordBytesMax : int.MaxValue;
         _checksTimestamps = options.TimestampType == TimestampType.CreateTime;
         _rejectsLogAppendTime = _header.TimestampType == TimestampType.LogAppendTime;
-        _timestampMinMs = nowMs < long.MinValue + options.TimestampBeforeMaxMs ? long.MinValue : nowMs - options.TimestampBeforeMaxMs;
-        _timestampMaxMs = nowMs > long.MaxValue - options.TimestampAfterMaxMs ? long.MaxValue : nowMs + options.TimestampAfterMaxMs;
+        _timestampMinMs =
+            wallClockMs < long.MinValue + options.TimestampBeforeMaxMs ? long.MinValue : wallClockMs - options.TimestampBeforeMaxMs;
+        _timestampMaxMs =
+            wallClockMs > long.MaxValue - options.TimestampAfterMaxMs ? long.MaxValue : wallClockMs + options.TimestampAfterMaxMs;
         _window = new PayloadWindow(batch, options.DecompressedBytesMax, BatchValidationOptions.ContextBytesMax);
     }
 

@@ -78,7 +78,7 @@ public sealed class FollowerAppends
     private FollowOutcome Append(in FollowerStep step, in FetchedPartition response)
     {
         if (step.RestartAt is { } start)
-            Log.TruncateFullyAndStartAt(start, _context.NowMs);
+            Log.TruncateFullyAndStartAt(start, _context.WallClockMs);
         // A full disk may have no room for the new batches until the deleted ones are gone.
         if (response.LogStartOffset > Log.LogStartOffset)
         {
@@ -89,7 +89,7 @@ public sealed class FollowerAppends
 
         if (!step.Batches.IsEmpty)
         {
-            var appended = Log.AppendAsFollower(step.Batches, _context.NowMs);
+            var appended = Log.AppendAsFollower(step.Batches, _context.WallClockMs);
             if (appended.Error != ErrorCode.None)
                 return new(appended.Error);
             _partition.Faults.OnSpaceFreed();
@@ -123,7 +123,7 @@ public sealed class FollowerAppends
             && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
-        Log.TruncateTo(offset, _context.NowMs);
+        Log.TruncateTo(offset, _context.WallClockMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);
         _partition.PublishHighWatermark();
         // The log has read its transactions again, and does not know which of their markers are committed.
@@ -161,7 +161,7 @@ public sealed class FollowerAppends
     private FollowOutcome Restart(long offset)
     {
         var end = Log.LogEndOffset;
-        Log.TruncateFullyAndStartAt(offset, _context.NowMs);
+        Log.TruncateFullyAndStartAt(offset, _context.WallClockMs);
         _core.OnRestarted(offset);
         _partition.PublishHighWatermark();
         return new(ErrorCode.None, end);

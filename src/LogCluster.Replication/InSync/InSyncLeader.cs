@@ -21,14 +21,14 @@ internal sealed class InSyncLeader
     private volatile InSyncSet _inSync;
     private volatile FollowerProgress[] _followers = [];
 
-    public InSyncLeader(ReplicaParameters parameters, PartitionLeadership leadership, long logEndOffset, long nowMs)
+    public InSyncLeader(ReplicaParameters parameters, PartitionLeadership leadership, long logEndOffset, long monotonicMs)
     {
-        (_parameters, _startedMs) = (parameters, nowMs);
+        (_parameters, _startedMs) = (parameters, monotonicMs);
         Epoch = leadership.Epoch;
         EpochStartOffset = logEndOffset;
         _inSync = new InSyncSet(leadership.InSyncReplicas, leadership.PartitionEpoch);
         IsRecovering = leadership.IsRecovering;
-        TrackReplicas(leadership, nowMs);
+        TrackReplicas(leadership, monotonicMs);
     }
 
     public LeaderEpoch Epoch { get; }
@@ -49,7 +49,7 @@ internal sealed class InSyncLeader
     /// Applies newer metadata of the same epoch. The controller's answer to a proposal may have come first; then the ISR stays as it is,
     /// with the proposal that may be open.
     /// </summary>
-    public void Update(PartitionLeadership leadership, long nowMs)
+    public void Update(PartitionLeadership leadership, long monotonicMs)
     {
         Invariant.Check(leadership.Epoch == Epoch);
         if (leadership.PartitionEpoch > InSync.PartitionEpoch)
@@ -66,10 +66,10 @@ internal sealed class InSyncLeader
         if (leadership.PartitionEpoch < InSync.PartitionEpoch)
             return;
         IsRecovering = leadership.IsRecovering;
-        TrackReplicas(leadership, nowMs);
+        TrackReplicas(leadership, monotonicMs);
     }
 
-    private void TrackReplicas(PartitionLeadership leadership, long nowMs)
+    private void TrackReplicas(PartitionLeadership leadership, long monotonicMs)
     {
         if (leadership.Replicas.Length == 1 && _followers.Length == 0)
             return;
@@ -86,7 +86,7 @@ internal sealed class InSyncLeader
         {
             var progress = new FollowerProgress(broker);
             if (leadership.InSyncReplicas.Contains(broker))
-                progress.AssumeCaughtUp(nowMs);
+                progress.AssumeCaughtUp(monotonicMs);
             return progress;
         }
     }
@@ -103,7 +103,7 @@ internal sealed class InSyncLeader
     }
 
     /// <summary>How far the log is committed, given its end; -1 while the ISR is too small for anything to be committed.</summary>
-    public long CommittedUpTo(long logEndOffset, int minInSyncReplicas, long nowMs)
+    public long CommittedUpTo(long logEndOffset, int minInSyncReplicas, long monotonicMs)
     {
         var followers = _followers;
         if (followers.Length == 0)
@@ -113,22 +113,22 @@ internal sealed class InSyncLeader
         var committed = logEndOffset;
         foreach (var follower in followers)
         {
-            if (follower.EndOffset < committed && HoldsBack(follower, logEndOffset, nowMs))
+            if (follower.EndOffset < committed && HoldsBack(follower, logEndOffset, monotonicMs))
                 committed = follower.EndOffset;
         }
 
         return committed;
     }
 
-    private bool HoldsBack(FollowerProgress follower, long logEndOffset, long nowMs) =>
+    private bool HoldsBack(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
         _parameters.Rules.HoldsBack(
             _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
-            IsAboutToJoin(follower, logEndOffset, nowMs)
+            IsAboutToJoin(follower, logEndOffset, monotonicMs)
         );
 
-    private bool IsAboutToJoin(FollowerProgress follower, long logEndOffset, long nowMs) =>
-        follower.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax)
-        && !follower.IsStuck(logEndOffset, nowMs)
+    private bool IsAboutToJoin(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
+        follower.IsCaughtUp(logEndOffset, monotonicMs, _parameters.ReplicaLagMsMax)
+        && !follower.IsStuck(logEndOffset, monotonicMs)
         && IsEligible(follower);
 
     private bool IsEligible(FollowerProgress follower) =>
@@ -136,10 +136,10 @@ internal sealed class InSyncLeader
         && _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
     /// <summary>False when no other replica in sync has fetched for a while.</summary>
-    public bool HasFollowerContact(long nowMs) =>
+    public bool HasFollowerContact(long monotonicMs) =>
         InSync.Members.Length == 1
-        || nowMs - _startedMs <= ContactMs
-        || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && nowMs - follower.LastFetchMs <= ContactMs);
+        || monotonicMs - _startedMs <= ContactMs
+        || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && monotonicMs - follower.LastFetchMs <= ContactMs);
 
     /// <summary>Proposes adding a replica that has caught up; null when it has not, or a proposal is open.</summary>
     public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark)
@@ -156,12 +156,14 @@ internal sealed class InSyncLeader
     /// <summary>
     /// Proposes removing the replicas that have not caught up for too long; null without any, or while a proposal is open.
     /// </summary>
-    public InSyncProposal? ProposeRemovalOfLagging(long logEndOffset, long nowMs)
+    public InSyncProposal? ProposeRemovalOfLagging(long logEndOffset, long monotonicMs)
     {
         if (InSync.Pending is not null || _followers.Length == 0)
             return null;
         var kept = InSync
-            .Members.Where(id => id == _parameters.Self || Find(id)?.IsCaughtUp(logEndOffset, nowMs, _parameters.ReplicaLagMsMax) == true)
+            .Members.Where(id =>
+                id == _parameters.Self || Find(id)?.IsCaughtUp(logEndOffset, monotonicMs, _parameters.ReplicaLagMsMax) == true
+            )
             .ToList();
         return kept.Count < InSync.Members.Length ? Propose(kept) : null;
     }
@@ -213,12 +215,12 @@ internal sealed class InSyncLeader
     }
 
     /// <summary>The in-sync followers that have an offset, as far as this leader knows.</summary>
-    public IEnumerable<ReplicaView> FollowersWith(long offset, long nowMs) =>
+    public IEnumerable<ReplicaView> FollowersWith(long offset, long monotonicMs) =>
         _followers
             .Where(follower =>
                 InSync.Members.Contains(follower.Broker) && follower.LogStartOffset <= offset && follower.EndOffset >= offset
             )
-            .Select(follower => new ReplicaView(follower.Broker, follower.EndOffset, nowMs - follower.LastCaughtUpMs));
+            .Select(follower => new ReplicaView(follower.Broker, follower.EndOffset, monotonicMs - follower.LastCaughtUpMs));
 }
 
 /// <summary>The progress of one follower, with what only in-sync replication needs to know of it.</summary>
@@ -242,29 +244,29 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     public bool LacksSpace { get; private set; }
 
     /// <summary>When a leader begins, each member of the ISR counts as caught up, so that it has the whole time limit to fetch.</summary>
-    public void AssumeCaughtUp(long nowMs) => LastCaughtUpMs = nowMs;
+    public void AssumeCaughtUp(long monotonicMs) => LastCaughtUpMs = monotonicMs;
 
     /// <summary>The high watermark waits for this replica again only after it has caught up once more.</summary>
     public void OnRemovedFromInSync() => LastCaughtUpMs = Never;
 
     /// <summary>Notes a fetch. Returns false, and notes nothing, for a fetch under an earlier broker epoch.</summary>
-    public bool OnFetch(in ReplicaFetch fetch, long leaderEndOffset, long nowMs)
+    public bool OnFetch(in ReplicaFetch fetch, long leaderEndOffset, long monotonicMs)
     {
         if (BrokerEpoch is { } known && known > fetch.BrokerEpoch && fetch.BrokerEpoch != InSyncMember.UnknownEpoch)
             return false;
         if (fetch.Offset != EndOffset || fetch.Offset >= leaderEndOffset)
-            _lastProgressMs = nowMs;
-        OnFetch(fetch.Offset, leaderEndOffset, nowMs);
+            _lastProgressMs = monotonicMs;
+        OnFetch(fetch.Offset, leaderEndOffset, monotonicMs);
         (LogStartOffset, BrokerEpoch, LacksSpace) = (fetch.LogStartOffset, fetch.BrokerEpoch, fetch.LacksSpace);
         return true;
     }
 
     /// <summary>The replica has the whole log, or had it within the time limit.</summary>
-    public bool IsCaughtUp(long leaderEndOffset, long nowMs, long lagMsMax) =>
-        EndOffset == leaderEndOffset || nowMs - LastCaughtUpMs <= lagMsMax;
+    public bool IsCaughtUp(long leaderEndOffset, long monotonicMs, long lagMsMax) =>
+        EndOffset == leaderEndOffset || monotonicMs - LastCaughtUpMs <= lagMsMax;
 
     /// <summary>The replica fetches, and does not append what it gets.</summary>
-    public bool IsStuck(long leaderEndOffset, long nowMs) => EndOffset < leaderEndOffset && nowMs - _lastProgressMs > StuckMs;
+    public bool IsStuck(long leaderEndOffset, long monotonicMs) => EndOffset < leaderEndOffset && monotonicMs - _lastProgressMs > StuckMs;
 }
 
 /// <summary>Which replica this is, and the rules and limits that it decides by.</summary>

@@ -67,8 +67,8 @@ public sealed class LeaderAppends
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, "The log of this partition has failed.");
         }
 
-        var (validation, nowMs) = (_partition.Settings.Validation, _context.NowMs);
-        using var batch = RecordBatchValidator.Validate(records, validation, AppendOrigin.Client, produceVersion, nowMs);
+        var (validation, wallClockMs) = (_partition.Settings.Validation, _context.WallClockMs);
+        using var batch = RecordBatchValidator.Validate(records, validation, AppendOrigin.Client, produceVersion, wallClockMs);
         if (!batch.IsValid)
         {
             var mayBeSetting = batch.Error == ErrorCode.MessageTooLarge || batch.RecordErrors.Count > 0;
@@ -82,7 +82,7 @@ public sealed class LeaderAppends
             return Refuse(ErrorCode.InvalidRecord, broken.Message) with { RecordErrors = [broken] };
         try
         {
-            return AppendValidated(batch, leader.Epoch, validation, nowMs, verified);
+            return AppendValidated(batch, leader.Epoch, validation, wallClockMs, verified);
         }
         catch (IOException e)
         {
@@ -118,17 +118,17 @@ public sealed class LeaderAppends
         in ValidatedBatch batch,
         LeaderEpoch epoch,
         BatchValidationOptions validation,
-        long nowMs,
+        long wallClockMs,
         VerificationGuard? verified
     )
     {
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
-        batch.StampTime(nowMs);
+        batch.StampTime(wallClockMs);
         var appended = _partition.AppendAsLeader(
             batch.Bytes,
             epoch,
             AppendOrigin.Client,
-            nowMs,
+            wallClockMs,
             batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null
         );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
@@ -194,10 +194,10 @@ public sealed class LeaderAppends
         if (!HasEnoughReplicas(leader, leader.InSync.Members.Length))
             return ProduceResult.Refused(ErrorCode.NotEnoughReplicas);
         using var batch = new RecordBatchBuilder(capacityBytes: 128);
-        marker.End.AppendTo(batch, marker.ProducerId, marker.ProducerEpoch, _context.NowMs);
+        marker.End.AppendTo(batch, marker.ProducerId, marker.ProducerEpoch, _context.WallClockMs);
         try
         {
-            var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.NowMs, () =>
+            var appended = _partition.AppendAsLeader(batch.Build(), leader.Epoch, AppendOrigin.Coordinator, _context.WallClockMs, () =>
                 _partition.Transactions.VerifyMarker(marker)
             );
             // The log has the marker already, but it may not be replicated yet.
@@ -308,7 +308,7 @@ public sealed class LeaderAppends
             throw new IOException(
                 $"{_partition.TopicPartition} has {leader.InSync.Members.Length} in-sync replicas, fewer than min.insync.replicas."
             );
-        var appended = _partition.AppendAsLeader(batch, epoch, AppendOrigin.Coordinator, _context.NowMs);
+        var appended = _partition.AppendAsLeader(batch, epoch, AppendOrigin.Coordinator, _context.WallClockMs);
         return appended.Succeeded ? appended.BaseOffset : null;
     }
 }

@@ -263,7 +263,7 @@ public sealed class Partition
         Memory<byte> batch,
         LeaderEpoch epoch,
         AppendOrigin origin,
-        long nowMs,
+        long wallClockMs,
         Func<ErrorCode>? verify = null
     )
     {
@@ -278,7 +278,7 @@ public sealed class Partition
                 return AppendResult.Refused(refusal);
             try
             {
-                appended = Log.AppendAsLeader(batch, epoch, origin, nowMs);
+                appended = Log.AppendAsLeader(batch, epoch, origin, wallClockMs);
             }
             catch (IOException e)
             {

@@ -41,18 +41,20 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public void EndEpoch() => _leader = null;
 
     /// <summary>Begins the epoch of this metadata, in the role that the metadata gives.</summary>
-    public void StartEpoch(PartitionLeadership leadership, long logEndOffset, long nowMs)
+    public void StartEpoch(PartitionLeadership leadership, long logEndOffset, long monotonicMs)
     {
         _leadership = leadership;
         _leader =
-            !_isRetired && leadership.Leader == parameters.Self ? new InSyncLeader(parameters, leadership, logEndOffset, nowMs) : null;
+            !_isRetired && leadership.Leader == parameters.Self
+                ? new InSyncLeader(parameters, leadership, logEndOffset, monotonicMs)
+                : null;
     }
 
     /// <summary>Applies newer metadata of the epoch in force.</summary>
-    public void Update(PartitionLeadership leadership, long nowMs)
+    public void Update(PartitionLeadership leadership, long monotonicMs)
     {
         _leadership = leadership;
-        _leader?.Update(leadership, nowMs);
+        _leader?.Update(leadership, monotonicMs);
     }
 
     /// <summary>Gives up the role; no later metadata gives another.</summary>
@@ -65,12 +67,12 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// <param name="acknowledgeableOffset">
     /// The leader counts as a replica that ends here, see <see cref="JournalLink.AcknowledgeableOffset"/>.
     /// </param>
-    public void Commit(long logEndOffset, long acknowledgeableOffset, int minInSyncReplicas, long nowMs)
+    public void Commit(long logEndOffset, long acknowledgeableOffset, int minInSyncReplicas, long monotonicMs)
     {
         if (_leader is { } leader)
             HighWatermark = Math.Max(
                 HighWatermark,
-                Math.Min(acknowledgeableOffset, leader.CommittedUpTo(logEndOffset, minInSyncReplicas, nowMs))
+                Math.Min(acknowledgeableOffset, leader.CommittedUpTo(logEndOffset, minInSyncReplicas, monotonicMs))
             );
     }
 
@@ -79,12 +81,12 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// the metadata does not have the replica.
     /// </summary>
     /// <param name="proposal">The change of the ISR that follows from the fetch; null without one.</param>
-    public bool TryNoteFetch(in ReplicaFetch fetch, long logEndOffset, long nowMs, out InSyncProposal? proposal)
+    public bool TryNoteFetch(in ReplicaFetch fetch, long logEndOffset, long monotonicMs, out InSyncProposal? proposal)
     {
         proposal = null;
         if (_leader?.Find(fetch.Replica) is not { } follower)
             return false;
-        var isCurrent = follower.OnFetch(fetch, logEndOffset, nowMs);
+        var isCurrent = follower.OnFetch(fetch, logEndOffset, monotonicMs);
         if (!isCurrent)
             return false;
         proposal = _leader.ProposeRecovered() ?? _leader.ProposeJoin(follower, HighWatermark);
@@ -92,8 +94,10 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>The change of the ISR that is due because time has passed; null without one.</summary>
-    public InSyncProposal? CheckFollowers(long logEndOffset, long nowMs) =>
-        _leader is { ReplicaCount: > 1 } leader ? leader.ProposeRecovered() ?? leader.ProposeRemovalOfLagging(logEndOffset, nowMs) : null;
+    public InSyncProposal? CheckFollowers(long logEndOffset, long monotonicMs) =>
+        _leader is { ReplicaCount: > 1 } leader
+            ? leader.ProposeRecovered() ?? leader.ProposeRemovalOfLagging(logEndOffset, monotonicMs)
+            : null;
 
     /// <summary>
     /// Handles the controller's answer to a proposal. Returns true when the proposal has to be sent again. An answer that newer metadata

@@ -40,10 +40,10 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     internal InSyncRules Rules { get; init; } = InSyncRules.Right;
 
     /// <summary>A clock for time limits: it never goes back, and starts anywhere.</summary>
-    internal long MonotonicMs => (long)Time.GetElapsedTime(0).TotalMilliseconds;
+    internal long MonotonicMs => Time.MonotonicMs();
 
     /// <summary>The wall clock, for timestamps in logs.</summary>
-    internal long NowMs => Time.GetUtcNow().ToUnixTimeMilliseconds();
+    internal long WallClockMs => Time.WallClockMs();
 }
 
 /// <summary>What the metadata says of the brokers that hold replicas. Thread-safe, and quick: partitions ask it under their lock.</summary>

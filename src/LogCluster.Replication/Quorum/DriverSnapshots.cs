@@ -56,7 +56,7 @@ internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, Snapsho
                 store.DeleteBelow(start.Offset);
             }
 
-            log.Retention.PurgeDeleted(raft.NowMs);
+            log.Retention.PurgeDeleted(raft.MonotonicMs);
         });
 }
 
@@ -68,10 +68,10 @@ internal static class SnapshotStart
     /// snapshot, or lacks its last epoch, the node stopped while the snapshot replaced the log; that is finished now. Throws
     /// <see cref="InvalidDataException"/> when records are missing that no snapshot covers.
     /// </summary>
-    public static OffsetAndEpoch Reconcile(PartitionLog log, SnapshotStore snapshots, long nowMs)
+    public static OffsetAndEpoch Reconcile(PartitionLog log, SnapshotStore snapshots, long wallClockMs)
     {
         if (snapshots.Newest is { } newest && IsBehind(log, newest.Id))
-            log.TruncateFullyAndStartAt(newest.Id.Offset, nowMs);
+            log.TruncateFullyAndStartAt(newest.Id.Offset, wallClockMs);
         if (log.LogStartOffset == 0)
             return new OffsetAndEpoch(0, LeaderEpoch.None);
         var start = snapshots.All.FirstOrDefault(snapshot => snapshot.Id.Offset >= log.LogStartOffset)
@@ -111,11 +111,11 @@ public sealed record SnapshotOptions
     public int FetchBytesMax { get; init; } = 1 << 20;
 
     /// <summary>True when the oldest snapshot must be deleted, with the log up to the next one. The only snapshot is always kept.</summary>
-    public bool MustDeleteOldest(IReadOnlyList<SnapshotInfo> snapshots, long logBytes, long nowMs)
+    public bool MustDeleteOldest(IReadOnlyList<SnapshotInfo> snapshots, long logBytes, long wallClockMs)
     {
         if (snapshots.Count < 2)
             return false;
         var isTooLarge = RetentionBytes >= 0 && logBytes + snapshots.Sum(snapshot => snapshot.SizeBytes) > RetentionBytes;
-        return isTooLarge || (RetentionMs >= 0 && nowMs - snapshots[0].LastLogTimestampMs > RetentionMs);
+        return isTooLarge || (RetentionMs >= 0 && wallClockMs - snapshots[0].LastLogTimestampMs > RetentionMs);
     }
 }

@@ -9,55 +9,55 @@ internal sealed class ElectionProtocol(QuorumState state)
     /// <summary>
     /// Starts a campaign with a pre-vote, so that a voter that was cut off does not disturb the others when it comes back.
     /// </summary>
-    public void Campaign(long nowMs)
+    public void Campaign(long monotonicMs)
     {
-        state.BecomeProspective(nowMs);
-        RequestVotes(nowMs);
+        state.BecomeProspective(monotonicMs);
+        RequestVotes(monotonicMs);
     }
 
-    private void RequestVotes(long nowMs)
+    private void RequestVotes(long monotonicMs)
     {
         var campaign = (CampaignRole)state.Role;
         campaign.Record(state.Self.Id, isGranted: true);
         foreach (var voter in campaign.Voters.Keys.Where(voter => voter.Id != state.Self.Id))
             state.Send(new RaftVoteRequest(state.Self, voter, state.NextRequestId(), state.Epoch, state.Log.End, campaign.IsPreVote));
-        Decide(campaign, nowMs);
+        Decide(campaign, monotonicMs);
     }
 
-    private void Decide(CampaignRole campaign, long nowMs)
+    private void Decide(CampaignRole campaign, long monotonicMs)
     {
         if (state.Rules.IsElected(campaign))
         {
             if (campaign.IsPreVote)
             {
-                state.BecomeCandidate(nowMs);
-                RequestVotes(nowMs);
+                state.BecomeCandidate(monotonicMs);
+                RequestVotes(monotonicMs);
             }
             else
             {
-                state.BecomeLeader(campaign.Granting, nowMs).CheckQuorumDeadlineMs = nowMs + state.Options.CheckQuorumTimeoutMs;
+                state.BecomeLeader(campaign.Granting, monotonicMs).CheckQuorumDeadlineMs = monotonicMs + state.Options.CheckQuorumTimeoutMs;
             }
         }
         else if (campaign.RejectedCount > campaign.Voters.Count - campaign.Voters.MajorityCount)
         {
-            Lose(campaign, nowMs);
+            Lose(campaign, monotonicMs);
         }
     }
 
     /// <summary>A majority is out of reach, or did not answer in time.</summary>
-    public void Lose(CampaignRole campaign, long nowMs)
+    public void Lose(CampaignRole campaign, long monotonicMs)
     {
         if (!campaign.IsPreVote)
-            state.LoseElection(nowMs);
+            state.LoseElection(monotonicMs);
         else if (state.Election.Leader != NodeId.None && state.Election.Leader != state.Self.Id)
-            state.BecomeFollower(state.Epoch, state.Election.Leader, nowMs);
+            state.BecomeFollower(state.Epoch, state.Election.Leader, monotonicMs);
         else if (state.Election.Leader == state.Self.Id)
-            state.BecomeResigned([], nowMs);
+            state.BecomeResigned([], monotonicMs);
         else
-            state.BecomeUnattached(state.Epoch, nowMs);
+            state.BecomeUnattached(state.Epoch, monotonicMs);
     }
 
-    public void OnVoteRequest(RaftVoteRequest request, long nowMs)
+    public void OnVoteRequest(RaftVoteRequest request, long monotonicMs)
     {
         if (!state.Rules.IsAddressee(request.To, state.Self))
         {
@@ -72,12 +72,12 @@ internal sealed class ElectionProtocol(QuorumState state)
         }
 
         if (request.Epoch > state.Epoch)
-            state.BecomeUnattached(request.Epoch, nowMs);
+            state.BecomeUnattached(request.Epoch, monotonicMs);
         var granted =
             state.Rules.IsUpToDate(request.End, state.Rules.LostEnd(state.Log) ?? state.Log.End)
             && (request.IsPreVote ? WouldGrantVote() : state.Rules.IsVoteFree(state.Election, request.From));
         if (granted && !request.IsPreVote)
-            GrantVote(request.From, nowMs);
+            GrantVote(request.From, monotonicMs);
         Answer(request, ErrorCode.None, granted);
     }
 
@@ -90,12 +90,12 @@ internal sealed class ElectionProtocol(QuorumState state)
             _ => true,
         };
 
-    private void GrantVote(ReplicaKey candidate, long nowMs)
+    private void GrantVote(ReplicaKey candidate, long monotonicMs)
     {
         if (state.Election.VotedFor == candidate.Id && state.Role is UnattachedRole or CampaignRole { IsPreVote: false })
             return;
         if (state.Election.Leader == NodeId.None)
-            state.Vote(candidate, nowMs);
+            state.Vote(candidate, monotonicMs);
     }
 
     private void Answer(RaftVoteRequest request, ErrorCode error, bool isGranted) =>
@@ -112,28 +112,28 @@ internal sealed class ElectionProtocol(QuorumState state)
             )
         );
 
-    public void OnVoteResponse(RaftVoteResponse response, long nowMs)
+    public void OnVoteResponse(RaftVoteResponse response, long monotonicMs)
     {
-        if (state.Learn(response.Epoch, response.Leader, nowMs) || state.Role is not CampaignRole campaign)
+        if (state.Learn(response.Epoch, response.Leader, monotonicMs) || state.Role is not CampaignRole campaign)
             return;
         if (response.Epoch != state.Epoch || response.IsPreVote != campaign.IsPreVote)
             return;
         campaign.Record(response.From.Id, response.IsGranted);
-        Decide(campaign, nowMs);
+        Decide(campaign, monotonicMs);
     }
 
     /// <summary>Announces the new leader to voters that have not fetched in this epoch.</summary>
-    public void AnnounceEpoch(LeaderRole leader, long nowMs)
+    public void AnnounceEpoch(LeaderRole leader, long monotonicMs)
     {
         var unaware = state
             .Voters.Keys.Where(voter => voter.Id != state.Self.Id && leader.FindVoter(voter) is not { HasFetched: true })
             .ToList();
         foreach (var voter in unaware)
             state.Send(new BeginEpochRequest(state.Self, voter, state.NextRequestId(), state.Epoch));
-        leader.NextBeginEpochMs = unaware.Count == 0 ? long.MaxValue : nowMs + (state.Options.FetchTimeoutMs / 2);
+        leader.NextBeginEpochMs = unaware.Count == 0 ? long.MaxValue : monotonicMs + (state.Options.FetchTimeoutMs / 2);
     }
 
-    public void OnBeginEpoch(BeginEpochRequest request, long nowMs)
+    public void OnBeginEpoch(BeginEpochRequest request, long monotonicMs)
     {
         var error =
             !state.Rules.IsAddressee(request.To, state.Self) ? ErrorCode.InvalidVoterKey
@@ -142,12 +142,12 @@ internal sealed class ElectionProtocol(QuorumState state)
                 ? ErrorCode.InvalidRequest
             : ErrorCode.None;
         if (error == ErrorCode.None)
-            state.Learn(request.Epoch, request.From.Id, nowMs);
+            state.Learn(request.Epoch, request.From.Id, monotonicMs);
         state.Send(new BeginEpochResponse(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader));
     }
 
     /// <summary>Resigns, and names the voters as successors, the one with the longest log first.</summary>
-    public void Resign(LeaderRole leader, long nowMs)
+    public void Resign(LeaderRole leader, long monotonicMs)
     {
         List<ReplicaKey> successors =
         [
@@ -156,18 +156,18 @@ internal sealed class ElectionProtocol(QuorumState state)
                 .OrderByDescending(voter => leader.FindVoter(voter)?.EndOffset ?? -1)
                 .ThenBy(voter => voter.Id),
         ];
-        state.BecomeResigned(successors, nowMs);
+        state.BecomeResigned(successors, monotonicMs);
         foreach (var voter in successors)
             state.Send(new EndEpochRequest(state.Self, voter, state.NextRequestId(), state.Epoch, successors));
     }
 
-    public void OnEndEpoch(EndEpochRequest request, long nowMs)
+    public void OnEndEpoch(EndEpochRequest request, long monotonicMs)
     {
         if (request.Epoch >= state.Epoch)
         {
-            state.Learn(request.Epoch, request.From.Id, nowMs);
+            state.Learn(request.Epoch, request.From.Id, monotonicMs);
             if (state.Role is FollowerRole follower && follower.Leader == request.From.Id && state.MayCampaign)
-                Succeed(follower, request.Successors, nowMs);
+                Succeed(follower, request.Successors, monotonicMs);
         }
 
         var error = request.Epoch < state.Epoch ? ErrorCode.FencedLeaderEpoch : ErrorCode.None;
@@ -175,16 +175,16 @@ internal sealed class ElectionProtocol(QuorumState state)
     }
 
     /// <summary>The first successor campaigns at once, each of the others a little later than the one before.</summary>
-    private void Succeed(FollowerRole follower, IReadOnlyList<ReplicaKey> successors, long nowMs)
+    private void Succeed(FollowerRole follower, IReadOnlyList<ReplicaKey> successors, long monotonicMs)
     {
         follower.HasLeaderContact = false;
         var place = Math.Max(0, successors.ToList().FindIndex(successor => successor.Matches(state.Self)));
         if (place == 0)
-            Campaign(nowMs);
+            Campaign(monotonicMs);
         else
             follower.FetchDeadlineMs = Math.Min(
                 follower.FetchDeadlineMs,
-                nowMs + Math.Min(place * state.Options.ElectionBackoffMaxMs / 4, state.Options.ElectionBackoffMaxMs)
+                monotonicMs + Math.Min(place * state.Options.ElectionBackoffMaxMs / 4, state.Options.ElectionBackoffMaxMs)
             );
     }
 }

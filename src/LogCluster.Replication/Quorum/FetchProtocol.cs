@@ -8,22 +8,22 @@ internal sealed class FetchProtocol(QuorumState state)
 {
     private int? _lastChoice;
 
-    public void OnFetchRequest(RaftFetchRequest request, long nowMs)
+    public void OnFetchRequest(RaftFetchRequest request, long monotonicMs)
     {
-        state.Learn(request.Epoch, NodeId.None, nowMs);
+        state.Learn(request.Epoch, NodeId.None, monotonicMs);
         if (state.Role is not LeaderRole leader)
             Answer(request, ErrorCode.NotLeaderOrFollower);
         else if (request.Epoch < state.Epoch)
             Answer(request, ErrorCode.FencedLeaderEpoch);
         else
-            Serve(leader, request, nowMs);
+            Serve(leader, request, monotonicMs);
     }
 
-    private void Serve(LeaderRole leader, RaftFetchRequest request, long nowMs)
+    private void Serve(LeaderRole leader, RaftFetchRequest request, long monotonicMs)
     {
         // Brokers that only consume the log have no replica id.
         var progress = request.From.Id == NodeId.None ? null : leader.GetOrAdd(request.From);
-        progress?.OnContact(nowMs);
+        progress?.OnContact(monotonicMs);
         var divergence = state.Rules.DivergenceOf(state.Log.EndOf(request.End.Epoch), request.End);
         if (request.End.Offset < state.Log.Start.Offset || (divergence == state.Log.Start && state.Log.Start.Offset > 0))
         {
@@ -42,13 +42,13 @@ internal sealed class FetchProtocol(QuorumState state)
         }
         else
         {
-            progress?.OnFetch(request.End.Offset, state.Log.EndOffset, nowMs);
+            progress?.OnFetch(request.End.Offset, state.Log.EndOffset, monotonicMs);
             Commit(leader);
             var readFrom = request.End.Offset < state.Log.EndOffset ? request.End.Offset : (long?)null;
             state.Send(ResponseTo(request, ErrorCode.None) with { HighWatermark = ServedHighWatermark(leader), ReadFrom = readFrom });
         }
 
-        ExtendLeadership(leader, nowMs);
+        ExtendLeadership(leader, monotonicMs);
     }
 
     /// <summary>
@@ -64,11 +64,11 @@ internal sealed class FetchProtocol(QuorumState state)
     private void Answer(RaftFetchRequest request, ErrorCode error) => state.Send(ResponseTo(request, error));
 
     /// <summary>Moves the deadline by which the leader must hear from a majority, itself included, or resign.</summary>
-    public void ExtendLeadership(LeaderRole leader, long nowMs)
+    public void ExtendLeadership(LeaderRole leader, long monotonicMs)
     {
         var voters = state.Voters;
         var majorityContactMs = voters
-            .Keys.Select(voter => voter.Id == state.Self.Id ? nowMs : leader.FindVoter(voter)?.LastFetchMs ?? ReplicaProgress.Never)
+            .Keys.Select(voter => voter.Id == state.Self.Id ? monotonicMs : leader.FindVoter(voter)?.LastFetchMs ?? ReplicaProgress.Never)
             .OrderDescending()
             .ElementAt(voters.MajorityCount - 1);
         if (majorityContactMs != ReplicaProgress.Never)
@@ -94,22 +94,22 @@ internal sealed class FetchProtocol(QuorumState state)
     }
 
     /// <summary>Fetches the records after this log's end from the leader.</summary>
-    public void Fetch(FollowerRole follower, long nowMs) =>
+    public void Fetch(FollowerRole follower, long monotonicMs) =>
         Send(
             follower.Fetch,
             follower.IsLookingForLeader
                 ? AnyVoter()
                 : new ReplicaKey(follower.Leader, state.Voters.Find(follower.Leader)?.Key.DirectoryId ?? Uuid.Zero),
-            nowMs
+            monotonicMs
         );
 
     /// <summary>Fetches from any voter, to learn who leads.</summary>
-    public void Fetch(UnattachedRole unattached, long nowMs) => Send(unattached.Fetch, AnyVoter(), nowMs);
+    public void Fetch(UnattachedRole unattached, long monotonicMs) => Send(unattached.Fetch, AnyVoter(), monotonicMs);
 
-    private void Send(FetchLoop loop, ReplicaKey to, long nowMs)
+    private void Send(FetchLoop loop, ReplicaKey to, long monotonicMs)
     {
         var id = state.NextRequestId();
-        loop.OnSent(id, nowMs + state.Options.RequestTimeoutMs);
+        loop.OnSent(id, monotonicMs + state.Options.RequestTimeoutMs);
         state.Send(new RaftFetchRequest(state.Self, to, id, state.Epoch, state.Log.End, state.HighWatermark));
     }
 
@@ -125,9 +125,9 @@ internal sealed class FetchProtocol(QuorumState state)
         return choice < others.Count ? others[choice] : ReplicaKey.None;
     }
 
-    public void OnFetchResponse(RaftFetchResponse response, long nowMs)
+    public void OnFetchResponse(RaftFetchResponse response, long monotonicMs)
     {
-        if (state.Learn(response.Epoch, response.Leader, nowMs))
+        if (state.Learn(response.Epoch, response.Leader, monotonicMs))
             return;
         var loop = (state.Role as FollowerRole)?.Fetch ?? (state.Role as UnattachedRole)?.Fetch;
         if (loop is null || loop.RequestId != response.RequestId)
@@ -139,24 +139,24 @@ internal sealed class FetchProtocol(QuorumState state)
             || follower.Leader != response.From.Id
         )
         {
-            loop.OnEnded(nowMs + state.Options.RetryBackoffMs);
-            OnRefused(response, nowMs);
+            loop.OnEnded(monotonicMs + state.Options.RetryBackoffMs);
+            OnRefused(response, monotonicMs);
             return;
         }
 
-        loop.OnEnded(nowMs);
+        loop.OnEnded(monotonicMs);
         (follower.HasLeaderContact, follower.IsLookingForLeader) = (true, false);
-        follower.FetchDeadlineMs = nowMs + state.Options.FetchTimeoutMs;
+        follower.FetchDeadlineMs = monotonicMs + state.Options.FetchTimeoutMs;
         if (!TryApply(follower, response))
-            loop.OnEnded(nowMs + state.Options.RetryBackoffMs);
+            loop.OnEnded(monotonicMs + state.Options.RetryBackoffMs);
     }
 
-    private void OnRefused(RaftFetchResponse response, long nowMs)
+    private void OnRefused(RaftFetchResponse response, long monotonicMs)
     {
         if (state.Role is not FollowerRole follower || response.Epoch != state.Epoch)
             return;
         if (response.From.Id == follower.Leader)
-            OnLeaderLost(follower, state.BackoffDeadline(nowMs));
+            OnLeaderLost(follower, state.BackoffDeadline(monotonicMs));
         else if (response.Leader == follower.Leader)
             follower.IsLookingForLeader = false;
     }
@@ -238,19 +238,19 @@ internal sealed class FetchProtocol(QuorumState state)
     /// <summary>
     /// The connection to a node broke, or could not be made. So a follower notices a dead leader long before the fetch timeout.
     /// </summary>
-    public void OnUnreachable(NodeId node, long nowMs)
+    public void OnUnreachable(NodeId node, long monotonicMs)
     {
         switch (state.Role)
         {
             case FollowerRole follower when follower.Leader == node:
-                OnLeaderLost(follower, nowMs + state.Options.UnreachableGraceMs + state.NextRandom(state.Options.UnreachableGraceMs));
-                follower.Fetch.OnEnded(nowMs + state.Options.RetryBackoffMs);
+                OnLeaderLost(follower, monotonicMs + state.Options.UnreachableGraceMs + state.NextRandom(state.Options.UnreachableGraceMs));
+                follower.Fetch.OnEnded(monotonicMs + state.Options.RetryBackoffMs);
                 break;
             case FollowerRole { IsLookingForLeader: true } follower:
-                follower.Fetch.OnEnded(nowMs + state.Options.RetryBackoffMs);
+                follower.Fetch.OnEnded(monotonicMs + state.Options.RetryBackoffMs);
                 break;
             case UnattachedRole unattached:
-                unattached.Fetch.OnEnded(nowMs + state.Options.RetryBackoffMs);
+                unattached.Fetch.OnEnded(monotonicMs + state.Options.RetryBackoffMs);
                 break;
         }
     }

@@ -38,11 +38,11 @@ public sealed class QuorumRemains
     /// Reads what a stopped node has of the metadata log. Throws <see cref="InvalidDataException"/> with one plain sentence for a log that
     /// is damaged or has lost records.
     /// </summary>
-    public static QuorumRemains Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long nowMs)
+    public static QuorumRemains Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long wallClockMs)
     {
         var outline = QuorumBatches.Outline(
             log,
-            SnapshotStart.Reconcile(log, snapshots, nowMs),
+            SnapshotStart.Reconcile(log, snapshots, wallClockMs),
             new LogEndFile(disk, log.Directory).Read()
         );
         if (outline.LostEnd is { } lost)
@@ -58,23 +58,23 @@ public sealed class QuorumRemains
     /// <summary>
     /// Makes this replica the only voter, and appends records for the state machine. Durable on return. Other nodes can join it later.
     /// </summary>
-    public void KeepOnly(Voter self, IEnumerable<byte[]> records, long nowMs)
+    public void KeepOnly(Voter self, IEnumerable<byte[]> records, long wallClockMs)
     {
         var epoch = NextEpoch;
         // Only a control batch can begin an epoch.
         using var batch = new RecordBatchBuilder { IsControl = true };
-        _format.AppendVoters(batch, nowMs, VoterSet.Of(self));
-        Append(batch, epoch, nowMs);
+        _format.AppendVoters(batch, wallClockMs, VoterSet.Of(self));
+        Append(batch, epoch, wallClockMs);
         batch.IsControl = false;
         foreach (var record in records)
         {
-            batch.Append(nowMs, default, record);
+            batch.Append(wallClockMs, default, record);
             if (batch.PlainSizeBytes >= BatchBytes)
-                Append(batch, epoch, nowMs);
+                Append(batch, epoch, wallClockMs);
         }
 
         if (!batch.IsEmpty)
-            Append(batch, epoch, nowMs);
+            Append(batch, epoch, wallClockMs);
         _log.Flush();
     }
 
@@ -82,20 +82,20 @@ public sealed class QuorumRemains
     /// Makes this replica the only voter, and replaces its log by a snapshot of these records. So no replica ever reads the former voters
     /// again. Atomic, and durable on return.
     /// </summary>
-    public void StartAgain(Voter self, SnapshotStore snapshots, IEnumerable<byte[]> state, long nowMs)
+    public void StartAgain(Voter self, SnapshotStore snapshots, IEnumerable<byte[]> state, long wallClockMs)
     {
-        using var snapshot = snapshots.Create(new OffsetAndEpoch(End.Offset + 1, NextEpoch), nowMs, VoterSet.Of(self));
+        using var snapshot = snapshots.Create(new OffsetAndEpoch(End.Offset + 1, NextEpoch), wallClockMs, VoterSet.Of(self));
         foreach (var record in state)
             snapshot.Append(record);
         snapshot.Complete();
-        SnapshotStart.Reconcile(_log, snapshots, nowMs);
+        SnapshotStart.Reconcile(_log, snapshots, wallClockMs);
     }
 
     private LeaderEpoch NextEpoch => new(Math.Max(_latestEpoch.Value, 0) + EpochLeap);
 
-    private void Append(RecordBatchBuilder batch, LeaderEpoch epoch, long nowMs)
+    private void Append(RecordBatchBuilder batch, LeaderEpoch epoch, long wallClockMs)
     {
-        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs);
+        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, wallClockMs);
         Invariant.Check(appended.Succeeded);
         batch.Clear();
     }

@@ -80,28 +80,28 @@ internal sealed class QuorumState(
     public long NextRequestId() => ++_lastRequestId;
 
     /// <summary>Draws the time of the next election, between one and two election timeouts from now.</summary>
-    public long ElectionDeadline(long nowMs) => nowMs + Options.ElectionTimeoutMs + random.Next(Options.ElectionTimeoutMs + 1);
+    public long ElectionDeadline(long monotonicMs) => monotonicMs + Options.ElectionTimeoutMs + random.Next(Options.ElectionTimeoutMs + 1);
 
     /// <summary>A random pause after a lost election, so that the candidates do not collide again.</summary>
-    public long BackoffDeadline(long nowMs) => nowMs + 1 + random.Next(Options.ElectionBackoffMaxMs);
+    public long BackoffDeadline(long monotonicMs) => monotonicMs + 1 + random.Next(Options.ElectionBackoffMaxMs);
 
     public int NextRandom(int below) => random.Next(below);
 
-    public void BecomeUnattached(LeaderEpoch epoch, long nowMs)
+    public void BecomeUnattached(LeaderEpoch epoch, long monotonicMs)
     {
         Invariant.Check(epoch > Epoch || (epoch == Epoch && Election.Leader == NodeId.None && Role is CampaignRole or UnattachedRole));
         // Later epochs must not postpone the election timeout again and again.
         var electionDeadlineMs = Role is UnattachedRole { ElectionDeadlineMs: < long.MaxValue } before
             ? before.ElectionDeadlineMs
-            : ElectionDeadline(nowMs);
+            : ElectionDeadline(monotonicMs);
         Enter(
             epoch > Epoch ? new ElectionState(NodeId.None, epoch, NodeId.None, Uuid.Zero) : Election,
-            new UnattachedRole(electionDeadlineMs, new FetchLoop(nowMs))
+            new UnattachedRole(electionDeadlineMs, new FetchLoop(monotonicMs))
         );
     }
 
     /// <summary>Votes for a candidate, and waits for another election timeout.</summary>
-    public void Vote(ReplicaKey candidate, long nowMs)
+    public void Vote(ReplicaKey candidate, long monotonicMs)
     {
         Invariant.Check(Election.Leader == NodeId.None);
         Enter(
@@ -110,44 +110,47 @@ internal sealed class QuorumState(
                 VotedFor = candidate.Id,
                 VotedForDirectory = candidate.DirectoryId,
             },
-            new UnattachedRole(ElectionDeadline(nowMs), new FetchLoop(nowMs + Options.RetryBackoffMs))
+            new UnattachedRole(ElectionDeadline(monotonicMs), new FetchLoop(monotonicMs + Options.RetryBackoffMs))
         );
     }
 
-    public void BecomeFollower(LeaderEpoch epoch, NodeId leader, long nowMs)
+    public void BecomeFollower(LeaderEpoch epoch, NodeId leader, long monotonicMs)
     {
         Invariant.Check(leader != NodeId.None && leader != Self.Id);
         Invariant.Check(epoch > Epoch || (epoch == Epoch && (Election.Leader == NodeId.None || Election.Leader == leader)));
         var (votedFor, directory) = epoch > Epoch ? (NodeId.None, Uuid.Zero) : (Election.VotedFor, Election.VotedForDirectory);
-        Enter(new ElectionState(leader, epoch, votedFor, directory), new FollowerRole(leader, nowMs + Options.FetchTimeoutMs, nowMs));
+        Enter(
+            new ElectionState(leader, epoch, votedFor, directory),
+            new FollowerRole(leader, monotonicMs + Options.FetchTimeoutMs, monotonicMs)
+        );
     }
 
-    public void BecomeProspective(long nowMs)
+    public void BecomeProspective(long monotonicMs)
     {
         Invariant.Check(MayCampaign && Role is not LeaderRole);
-        Enter(Election, new CampaignRole(isPreVote: true, Voters, ElectionDeadline(nowMs)));
+        Enter(Election, new CampaignRole(isPreVote: true, Voters, ElectionDeadline(monotonicMs)));
     }
 
-    public void BecomeCandidate(long nowMs)
+    public void BecomeCandidate(long monotonicMs)
     {
         Invariant.Check(MayCampaign && Role is not LeaderRole);
         Enter(
             new ElectionState(NodeId.None, new LeaderEpoch(Math.Max(Epoch.Value, 0) + 1), Self.Id, Self.DirectoryId),
-            new CampaignRole(isPreVote: false, Voters, ElectionDeadline(nowMs))
+            new CampaignRole(isPreVote: false, Voters, ElectionDeadline(monotonicMs))
         );
     }
 
     /// <summary>The candidate cannot win any more, and backs off before its next campaign.</summary>
-    public void LoseElection(long nowMs)
+    public void LoseElection(long monotonicMs)
     {
         Invariant.Check(Role is CampaignRole { IsPreVote: false });
-        Enter(Election, new UnattachedRole(BackoffDeadline(nowMs), new FetchLoop(nowMs)));
+        Enter(Election, new UnattachedRole(BackoffDeadline(monotonicMs), new FetchLoop(monotonicMs)));
     }
 
-    public LeaderRole BecomeLeader(IReadOnlyList<ReplicaKey> granting, long nowMs)
+    public LeaderRole BecomeLeader(IReadOnlyList<ReplicaKey> granting, long monotonicMs)
     {
         Invariant.Check(Role is CampaignRole { IsPreVote: false });
-        var leader = new LeaderRole(Log.EndOffset, nowMs);
+        var leader = new LeaderRole(Log.EndOffset, monotonicMs);
         Enter(Election with { Leader = Self.Id }, leader);
         // Under kraft.version 0 the voters come from the configuration, without directory ids, and are not in the log.
         var first = Log.EndOffset == 0 && Voters.Keys.All(voter => !voter.DirectoryId.IsZero) ? Voters : null;
@@ -159,11 +162,11 @@ internal sealed class QuorumState(
         return leader;
     }
 
-    public void BecomeResigned(IReadOnlyList<ReplicaKey> successors, long nowMs) =>
-        Enter(Election, new ResignedRole(ElectionDeadline(nowMs), successors));
+    public void BecomeResigned(IReadOnlyList<ReplicaKey> successors, long monotonicMs) =>
+        Enter(Election, new ResignedRole(ElectionDeadline(monotonicMs), successors));
 
     /// <summary>Leads on after a restart; only a planted mistake does that.</summary>
-    public void ResumeLeading(long nowMs) => Enter(Election, new LeaderRole(Log.EndOffset, nowMs));
+    public void ResumeLeading(long monotonicMs) => Enter(Election, new LeaderRole(Log.EndOffset, monotonicMs));
 
     private void Enter(ElectionState election, Role role)
     {
@@ -177,14 +180,14 @@ internal sealed class QuorumState(
     }
 
     /// <summary>Adopts the epoch and leader of a message if they are newer. Returns true when the role changed.</summary>
-    public bool Learn(LeaderEpoch epoch, NodeId leader, long nowMs)
+    public bool Learn(LeaderEpoch epoch, NodeId leader, long monotonicMs)
     {
         if (epoch < Epoch || (epoch == Epoch && (leader == NodeId.None || Election.Leader != NodeId.None)))
             return false;
         if (leader != NodeId.None && leader != Self.Id)
-            BecomeFollower(epoch, leader, nowMs);
+            BecomeFollower(epoch, leader, monotonicMs);
         else if (epoch > Epoch)
-            BecomeUnattached(epoch, nowMs);
+            BecomeUnattached(epoch, monotonicMs);
         else
             return false;
         return true;

@@ -85,7 +85,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         var start = SnapshotStart.Reconcile(log, snapshots, WallClockMs);
         var voters = QuorumBatches.ReadVoters(log, initialVoters, VotersOf(start), format);
         _node = new RaftNode(self, options, _election.Read(), QuorumBatches.Outline(log, start, _logEnd.Read()), voters, random);
-        _timer = time.CreateTimer(_ => Run(node => node.Tick(NowMs)), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer = time.CreateTimer(_ => Run(node => node.Tick(MonotonicMs)), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     public TopicPartition TopicPartition => _log.Partition;
@@ -139,9 +139,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// <summary>Fails when the disk failed and this replica left the quorum; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
-    internal long NowMs => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
+    internal long MonotonicMs => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
 
-    internal long WallClockMs => _time.GetUtcNow().ToUnixTimeMilliseconds();
+    internal long WallClockMs => _time.WallClockMs();
 
     /// <summary>Joins the quorum. A single voter leads when this returns.</summary>
     public void Start() =>
@@ -149,7 +149,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         {
             // After a crash of the process some records may be in the page cache alone, and the first fetch acknowledges them.
             _log.Flush();
-            node.Start(NowMs, _snapshots.Newest?.Id.Offset ?? 0);
+            node.Start(MonotonicMs, _snapshots.Newest?.Id.Offset ?? 0);
             _logEnd.OnFlushed(node.FlushedEnd);
             // No output announces a leader that is the same as before the restart.
             (LeaderEpoch, Leader) = (node.Epoch, node.Leader);
@@ -181,8 +181,8 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     {
         lock (_sync)
         {
-            var (nowMs, wallMs) = (NowMs, WallClockMs);
-            long Wall(long monotonicMs) => monotonicMs < 0 ? -1 : wallMs - (nowMs - monotonicMs);
+            var (monotonicMs, wallClockMs) = (MonotonicMs, WallClockMs);
+            long Wall(long atMs) => atMs < 0 ? -1 : wallClockMs - (monotonicMs - atMs);
             return new QuorumView(
                 Leader,
                 LeaderEpoch,
@@ -207,7 +207,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     }
 
     /// <inheritdoc cref="VoterChanges.TryAdd"/>
-    public ErrorCode TryAddVoter(Voter voter) => Change(node => node.TryAddVoter(voter, NowMs));
+    public ErrorCode TryAddVoter(Voter voter) => Change(node => node.TryAddVoter(voter, MonotonicMs));
 
     /// <inheritdoc cref="VoterChanges.TryRemove"/>
     public ErrorCode TryRemoveVoter(ReplicaKey voter) => Change(node => node.TryRemoveVoter(voter));
@@ -238,7 +238,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         {
             // Requests of different connections may have the same id.
             (_answer, _answerBytesMax) = (null, bytesMax);
-            node.Step(request with { RequestId = ++_requestId }, NowMs);
+            node.Step(request with { RequestId = ++_requestId }, MonotonicMs);
             CarryOut();
             answer = _answer;
         });
@@ -359,7 +359,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
 
     private void OnFlushed(long endOffset)
     {
-        _node.OnFlushed(endOffset, NowMs);
+        _node.OnFlushed(endOffset, MonotonicMs);
         _logEnd.OnFlushed(_node.FlushedEnd);
     }
 
@@ -374,9 +374,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         if (now != _announced)
             _changes.Advance(_changes.Current + 1);
         _announced = now;
-        var due = _node.NextDeadlineMs - NowMs;
+        var due = _node.NextDeadlineMs - MonotonicMs;
         _timer.Change(
-            due == long.MaxValue - NowMs ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Clamp(due, 0, int.MaxValue)),
+            due == long.MaxValue - MonotonicMs ? Timeout.InfiniteTimeSpan : TimeSpan.FromMilliseconds(Math.Clamp(due, 0, int.MaxValue)),
             Timeout.InfiniteTimeSpan
         );
     }
@@ -405,11 +405,11 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 AppendLeaderChange(change);
                 break;
             case RaftOutput.AppendVoters voters:
-                AppendControl(voters.Epoch, (batch, nowMs) =>
+                AppendControl(voters.Epoch, (batch, wallClockMs) =>
                 {
                     if (voters.IsUpgrade)
-                        _format.AppendVersion(batch, nowMs);
-                    _format.AppendVoters(batch, nowMs, voters.Voters);
+                        _format.AppendVersion(batch, wallClockMs);
+                    _format.AppendVoters(batch, wallClockMs, voters.Voters);
                 });
                 break;
             case RaftOutput.FlushLog when _node.IsLeader:
@@ -453,13 +453,13 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         LeadershipChanges.Advance(LeadershipChanges.Current + 1);
     }
 
-    private void AppendLeaderChange(RaftOutput.AppendLeaderChange change) => AppendControl(change.Epoch, (batch, nowMs) =>
+    private void AppendLeaderChange(RaftOutput.AppendLeaderChange change) => AppendControl(change.Epoch, (batch, wallClockMs) =>
         {
-            _format.AppendLeaderChange(batch, nowMs, _node.Self.Id, change.Voters, change.Granting);
+            _format.AppendLeaderChange(batch, wallClockMs, _node.Self.Id, change.Voters, change.Granting);
             if (change.FirstVoters is not { } voters)
                 return;
-            _format.AppendVersion(batch, nowMs);
-            _format.AppendVoters(batch, nowMs, voters);
+            _format.AppendVersion(batch, wallClockMs);
+            _format.AppendVoters(batch, wallClockMs, voters);
         });
 
     /// <summary>
@@ -467,10 +467,10 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// </summary>
     private void AppendControl(LeaderEpoch epoch, Action<RecordBatchBuilder, long> fill)
     {
-        var nowMs = WallClockMs;
+        var wallClockMs = WallClockMs;
         using var batch = new RecordBatchBuilder { IsControl = true, BaseOffset = _log.LogEndOffset };
-        fill(batch, nowMs);
-        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, nowMs);
+        fill(batch, wallClockMs);
+        var appended = _log.AppendAsLeader(batch.Build(), epoch, AppendOrigin.Coordinator, wallClockMs);
         Invariant.Check(appended.Succeeded);
     }
 
@@ -479,11 +479,11 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         try
         {
             var response = await _transport.SendAsync(request);
-            Run(node => node.Step(response, NowMs));
+            Run(node => node.Step(response, MonotonicMs));
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
-            Run(node => node.OnUnreachable(request.To.Id, NowMs));
+            Run(node => node.OnUnreachable(request.To.Id, MonotonicMs));
         }
         catch (Exception e)
         {
@@ -511,7 +511,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     }
 
     /// <summary>Resigns if this replica leads, so that another takes over before this one stops.</summary>
-    public void Resign() => Run(node => node.Resign(NowMs));
+    public void Resign() => Run(node => node.Resign(MonotonicMs));
 
     /// <summary>Leaves the quorum. After this the replica writes nothing and sends nothing.</summary>
     public void Stop()

@@ -84,128 +84,128 @@ public sealed class RaftNode
 
     /// <summary>Starts with the state that the replica had when it stopped.</summary>
     /// <param name="committedOffset">The end of the newest snapshot: everything below it is committed.</param>
-    public void Start(long nowMs, long committedOffset = 0)
+    public void Start(long monotonicMs, long committedOffset = 0)
     {
         committedOffset = Math.Max(committedOffset, _state.Log.Start.Offset);
         if (committedOffset > 0)
             _state.AdvanceHighWatermark(committedOffset);
         var leader = _state.Election.Leader;
         if (leader == Self.Id && _state.Rules.LeadsAfterRestart(_state.Election, Self))
-            _state.ResumeLeading(nowMs);
+            _state.ResumeLeading(monotonicMs);
         else if (leader == Self.Id)
-            _state.BecomeResigned([], nowMs);
+            _state.BecomeResigned([], monotonicMs);
         else if (leader != NodeId.None)
-            _state.BecomeFollower(_state.Epoch, leader, nowMs);
+            _state.BecomeFollower(_state.Epoch, leader, monotonicMs);
         else
-            _state.BecomeUnattached(_state.Epoch, nowMs);
+            _state.BecomeUnattached(_state.Epoch, monotonicMs);
         // A single voter need not wait for others.
         if (IsVoter && Voters.Count == 1 && _state.MayCampaign)
-            _elections.Campaign(nowMs);
+            _elections.Campaign(monotonicMs);
     }
 
-    public void Step(RaftMessage message, long nowMs)
+    public void Step(RaftMessage message, long monotonicMs)
     {
         switch (message)
         {
             case RaftVoteRequest request:
-                _elections.OnVoteRequest(request, nowMs);
+                _elections.OnVoteRequest(request, monotonicMs);
                 break;
             case RaftVoteResponse response:
-                _elections.OnVoteResponse(response, nowMs);
+                _elections.OnVoteResponse(response, monotonicMs);
                 break;
             case BeginEpochRequest request:
-                _elections.OnBeginEpoch(request, nowMs);
+                _elections.OnBeginEpoch(request, monotonicMs);
                 break;
             case EndEpochRequest request:
-                _elections.OnEndEpoch(request, nowMs);
+                _elections.OnEndEpoch(request, monotonicMs);
                 break;
             case RaftFetchRequest request:
-                _fetches.OnFetchRequest(request, nowMs);
-                ResignIfRemoved(nowMs);
+                _fetches.OnFetchRequest(request, monotonicMs);
+                ResignIfRemoved(monotonicMs);
                 break;
             case RaftFetchResponse response:
-                _fetches.OnFetchResponse(response, nowMs);
+                _fetches.OnFetchResponse(response, monotonicMs);
                 break;
             case RaftResponse response:
-                _state.Learn(response.Epoch, response.Leader, nowMs);
+                _state.Learn(response.Epoch, response.Leader, monotonicMs);
                 break;
             default:
                 Invariant.Fail($"a message of type {message.GetType().Name}");
                 break;
         }
 
-        Proceed(nowMs);
+        Proceed(monotonicMs);
     }
 
     /// <summary>Acts on deadlines that have passed.</summary>
-    public void Tick(long nowMs)
+    public void Tick(long monotonicMs)
     {
-        if (nowMs >= _state.Role.DeadlineMs)
-            OnDeadline(nowMs);
-        Proceed(nowMs);
+        if (monotonicMs >= _state.Role.DeadlineMs)
+            OnDeadline(monotonicMs);
+        Proceed(monotonicMs);
     }
 
-    private void OnDeadline(long nowMs)
+    private void OnDeadline(long monotonicMs)
     {
         switch (_state.Role)
         {
-            case UnattachedRole unattached when nowMs >= unattached.ElectionDeadlineMs:
-                CampaignOr(() => unattached.ElectionDeadlineMs = _state.ElectionDeadline(nowMs), nowMs);
+            case UnattachedRole unattached when monotonicMs >= unattached.ElectionDeadlineMs:
+                CampaignOr(() => unattached.ElectionDeadlineMs = _state.ElectionDeadline(monotonicMs), monotonicMs);
                 break;
-            case FollowerRole follower when nowMs >= follower.FetchDeadlineMs:
-                CampaignOr(() => LookForLeader(follower, nowMs), nowMs);
+            case FollowerRole follower when monotonicMs >= follower.FetchDeadlineMs:
+                CampaignOr(() => LookForLeader(follower, monotonicMs), monotonicMs);
                 break;
             case ResignedRole:
-                CampaignOr(() => _state.BecomeUnattached(new LeaderEpoch(_state.Epoch.Value + 1), nowMs), nowMs);
+                CampaignOr(() => _state.BecomeUnattached(new LeaderEpoch(_state.Epoch.Value + 1), monotonicMs), monotonicMs);
                 break;
             case CampaignRole campaign:
-                _elections.Lose(campaign, nowMs);
+                _elections.Lose(campaign, monotonicMs);
                 break;
-            case LeaderRole leader when nowMs >= leader.CheckQuorumDeadlineMs:
-                OnCheckQuorumTimeout(leader, nowMs);
+            case LeaderRole leader when monotonicMs >= leader.CheckQuorumDeadlineMs:
+                OnCheckQuorumTimeout(leader, monotonicMs);
                 break;
         }
     }
 
-    private void CampaignOr(Action otherwise, long nowMs)
+    private void CampaignOr(Action otherwise, long monotonicMs)
     {
         if (_state.MayCampaign)
-            _elections.Campaign(nowMs);
+            _elections.Campaign(monotonicMs);
         else
             otherwise();
     }
 
-    private void LookForLeader(FollowerRole follower, long nowMs)
+    private void LookForLeader(FollowerRole follower, long monotonicMs)
     {
         (follower.IsLookingForLeader, follower.HasLeaderContact, follower.InstallingSnapshot) = (true, false, null);
-        follower.FetchDeadlineMs = nowMs + _state.Options.FetchTimeoutMs;
-        follower.Fetch.OnEnded(nowMs);
+        follower.FetchDeadlineMs = monotonicMs + _state.Options.FetchTimeoutMs;
+        follower.Fetch.OnEnded(monotonicMs);
     }
 
-    private void OnCheckQuorumTimeout(LeaderRole leader, long nowMs)
+    private void OnCheckQuorumTimeout(LeaderRole leader, long monotonicMs)
     {
         // This node is a majority by itself.
         if (Voters.MajorityCount == 1 && IsVoter)
-            leader.CheckQuorumDeadlineMs = nowMs + _state.Options.CheckQuorumTimeoutMs;
+            leader.CheckQuorumDeadlineMs = monotonicMs + _state.Options.CheckQuorumTimeoutMs;
         else
-            _elections.Resign(leader, nowMs);
+            _elections.Resign(leader, monotonicMs);
     }
 
     /// <summary>Sends the fetches and announcements that are due.</summary>
-    private void Proceed(long nowMs)
+    private void Proceed(long monotonicMs)
     {
         switch (_state.Role)
         {
-            case FollowerRole { InstallingSnapshot: null } follower when nowMs >= follower.Fetch.DeadlineMs:
-                _fetches.Fetch(follower, nowMs);
+            case FollowerRole { InstallingSnapshot: null } follower when monotonicMs >= follower.Fetch.DeadlineMs:
+                _fetches.Fetch(follower, monotonicMs);
                 break;
-            case UnattachedRole unattached when nowMs >= unattached.Fetch.DeadlineMs:
-                _fetches.Fetch(unattached, nowMs);
+            case UnattachedRole unattached when monotonicMs >= unattached.Fetch.DeadlineMs:
+                _fetches.Fetch(unattached, monotonicMs);
                 break;
-            case LeaderRole leader when nowMs >= leader.NextBeginEpochMs:
-                _elections.AnnounceEpoch(leader, nowMs);
+            case LeaderRole leader when monotonicMs >= leader.NextBeginEpochMs:
+                _elections.AnnounceEpoch(leader, monotonicMs);
                 leader.Forget(
-                    (replica, progress) => !Voters.Contains(replica) && nowMs - progress.LastFetchMs > _state.Options.ObserverExpiryMs
+                    (replica, progress) => !Voters.Contains(replica) && monotonicMs - progress.LastFetchMs > _state.Options.ObserverExpiryMs
                 );
                 break;
         }
@@ -226,43 +226,43 @@ public sealed class RaftNode
     }
 
     /// <summary>The log is flushed up to here.</summary>
-    public void OnFlushed(long endOffset, long nowMs)
+    public void OnFlushed(long endOffset, long monotonicMs)
     {
         _state.FlushedOffset = Math.Max(_state.FlushedOffset, Math.Min(endOffset, EndOffset));
         if (_state.Role is not LeaderRole leader)
             return;
         _fetches.Commit(leader);
-        ResignIfRemoved(nowMs);
-        Proceed(nowMs);
+        ResignIfRemoved(monotonicMs);
+        Proceed(monotonicMs);
     }
 
     /// <summary>A leader that was removed from the voters leads until its removal is committed.</summary>
-    private void ResignIfRemoved(long nowMs)
+    private void ResignIfRemoved(long monotonicMs)
     {
         if (_state.Role is LeaderRole leader && !IsVoter && HighWatermark > _state.VoterHistory.LatestOffset)
-            _elections.Resign(leader, nowMs);
+            _elections.Resign(leader, monotonicMs);
     }
 
     /// <summary>True while this node still needs the snapshot. To be checked before the snapshot replaces the log.</summary>
     public bool IsInstalling(OffsetAndEpoch snapshot) => _state.Role is FollowerRole follower && follower.InstallingSnapshot == snapshot;
 
     /// <summary>The snapshot is durable and has replaced the log. Its voters are in force, or the configured ones if it has none.</summary>
-    public void OnSnapshotInstalled(OffsetAndEpoch snapshot, VoterSet? voters, long nowMs)
+    public void OnSnapshotInstalled(OffsetAndEpoch snapshot, VoterSet? voters, long monotonicMs)
     {
         Invariant.Check(snapshot.Offset >= HighWatermark);
         _state.Log.RestartAfter(snapshot);
         _state.VoterHistory.Restart(voters);
         _state.FlushedOffset = snapshot.Offset;
         _state.AdvanceHighWatermark(snapshot.Offset);
-        EndInstallation(nowMs);
-        Proceed(nowMs);
+        EndInstallation(monotonicMs);
+        Proceed(monotonicMs);
     }
 
     /// <summary>The snapshot could not be fetched. The next fetch asks the leader again.</summary>
-    public void OnSnapshotFailed(long nowMs)
+    public void OnSnapshotFailed(long monotonicMs)
     {
-        EndInstallation(nowMs + _state.Options.RetryBackoffMs);
-        Proceed(nowMs);
+        EndInstallation(monotonicMs + _state.Options.RetryBackoffMs);
+        Proceed(monotonicMs);
     }
 
     private void EndInstallation(long nextFetchMs)
@@ -281,19 +281,19 @@ public sealed class RaftNode
     }
 
     /// <summary>The leader sent a part of the snapshot, so it is alive.</summary>
-    public void OnSnapshotProgress(long nowMs)
+    public void OnSnapshotProgress(long monotonicMs)
     {
         if (_state.Role is FollowerRole { InstallingSnapshot: not null } follower)
-            follower.FetchDeadlineMs = nowMs + _state.Options.FetchTimeoutMs;
+            follower.FetchDeadlineMs = monotonicMs + _state.Options.FetchTimeoutMs;
     }
 
     /// <summary>A replica fetches a part of a snapshot from this leader, so it is alive.</summary>
-    public void OnSnapshotFetch(ReplicaKey replica, long nowMs)
+    public void OnSnapshotFetch(ReplicaKey replica, long monotonicMs)
     {
         if (_state.Role is not LeaderRole leader || replica.Id == NodeId.None)
             return;
-        leader.GetOrAdd(replica).OnContact(nowMs);
-        _fetches.ExtendLeadership(leader, nowMs);
+        leader.GetOrAdd(replica).OnContact(monotonicMs);
+        _fetches.ExtendLeadership(leader, monotonicMs);
     }
 
     /// <summary>The voter set that a snapshot up to this offset must contain; null under kraft.version 0.</summary>
@@ -308,21 +308,21 @@ public sealed class RaftNode
     }
 
     /// <summary>A connection to the node broke or could not be made.</summary>
-    public void OnUnreachable(NodeId node, long nowMs)
+    public void OnUnreachable(NodeId node, long monotonicMs)
     {
-        _fetches.OnUnreachable(node, nowMs);
-        Proceed(nowMs);
+        _fetches.OnUnreachable(node, monotonicMs);
+        Proceed(monotonicMs);
     }
 
     /// <summary>Resigns in order, so that another voter can take over at once.</summary>
-    public void Resign(long nowMs)
+    public void Resign(long monotonicMs)
     {
         if (_state.Role is LeaderRole leader)
-            _elections.Resign(leader, nowMs);
+            _elections.Resign(leader, monotonicMs);
     }
 
     /// <inheritdoc cref="VoterChanges.TryAdd"/>
-    public ErrorCode TryAddVoter(Voter voter, long nowMs) => _changes.TryAdd(voter, nowMs);
+    public ErrorCode TryAddVoter(Voter voter, long monotonicMs) => _changes.TryAdd(voter, monotonicMs);
 
     /// <inheritdoc cref="VoterChanges.TryRemove"/>
     public ErrorCode TryRemoveVoter(ReplicaKey key) => _changes.TryRemove(key);

@@ -90,7 +90,7 @@ internal sealed class CampaignRole(bool isPreVote, VoterSet voters, long deadlin
 }
 
 /// <summary>Leads the epoch: the progress of every replica that fetches, and the deadline by which a majority must have fetched.</summary>
-internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
+internal sealed class LeaderRole(long epochStartOffset, long monotonicMs) : Role
 {
     private readonly SortedDictionary<ReplicaKey, ReplicaProgress> _replicas = [];
 
@@ -102,7 +102,7 @@ internal sealed class LeaderRole(long epochStartOffset, long nowMs) : Role
     public long CheckQuorumDeadlineMs { get; set; } = long.MaxValue;
 
     /// <summary>When to announce the epoch again to voters that have not fetched yet.</summary>
-    public long NextBeginEpochMs { get; set; } = nowMs;
+    public long NextBeginEpochMs { get; set; } = monotonicMs;
 
     /// <summary>
     /// Endpoints and versions that voters have reported to this leader. Under kraft.version 0 they are in no log, so voters report them to

@@ -50,7 +50,7 @@ public sealed class SnapshotTransfers
                 return;
             }
 
-            node.OnSnapshotFetch(from, _raft.NowMs);
+            node.OnSnapshotFetch(from, _raft.MonotonicMs);
             var bytes = _snapshots.ReadBytes(found!, position, bytesMax);
             answer = new SnapshotChunk(error, node.Epoch, node.Leader, snapshot, found!.SizeBytes, position, bytes);
         });
@@ -76,7 +76,7 @@ public sealed class SnapshotTransfers
                     _logEnd.OnTruncating(install.Snapshot);
                 _snapshots.Adopt(part, whole.Info);
                 _log.TruncateFullyAndStartAt(install.Snapshot.Offset, _raft.WallClockMs);
-                node.OnSnapshotInstalled(install.Snapshot, whole.Info.Voters, _raft.NowMs);
+                node.OnSnapshotInstalled(install.Snapshot, whole.Info.Voters, _raft.MonotonicMs);
                 _snapshots.DeleteBelow(install.Snapshot.Offset);
             });
         }
@@ -85,7 +85,7 @@ public sealed class SnapshotTransfers
             _raft.Run(node =>
             {
                 if (number == _installations && node.IsInstalling(install.Snapshot))
-                    node.OnSnapshotFailed(_raft.NowMs);
+                    node.OnSnapshotFailed(_raft.MonotonicMs);
             });
         }
         catch (Exception e)
@@ -101,7 +101,7 @@ public sealed class SnapshotTransfers
         {
             isNeeded = number == _installations && node.IsInstalling(snapshot);
             if (isNeeded)
-                node.OnSnapshotProgress(_raft.NowMs);
+                node.OnSnapshotProgress(_raft.MonotonicMs);
         });
         return isNeeded;
     }

@@ -16,7 +16,7 @@ internal sealed class VoterChanges(QuorumState state)
     /// NOT_LEADER_OR_FOLLOWER, DUPLICATE_VOTER, or REQUEST_TIMED_OUT while another change is not committed or the replica has not caught
     /// up; the caller may retry. Without an error the change is in the log, and in force.
     /// </summary>
-    public ErrorCode TryAdd(Voter voter, long nowMs)
+    public ErrorCode TryAdd(Voter voter, long monotonicMs)
     {
         if (Check() is var error and not ErrorCode.None)
             return error;
@@ -25,8 +25,8 @@ internal sealed class VoterChanges(QuorumState state)
         var leader = (LeaderRole)state.Role;
         if (
             leader.Find(voter.Key) is not { } progress
-            || nowMs - progress.LastFetchMs > ActiveMs
-            || nowMs - progress.LastCaughtUpMs > ActiveMs
+            || monotonicMs - progress.LastFetchMs > ActiveMs
+            || monotonicMs - progress.LastCaughtUpMs > ActiveMs
         )
             return ErrorCode.RequestTimedOut;
         Append(added);

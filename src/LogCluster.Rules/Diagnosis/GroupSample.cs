@@ -58,12 +58,12 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
     /// <param name="timestampMs">
     /// Of the first committed record that is unread: -1 if it is unknown, and null if there is no such record.
     /// </param>
-    public PartitionSample WithFirstRecord(long? timestampMs, long nowMs) =>
+    public PartitionSample WithFirstRecord(long? timestampMs, long wallClockMs) =>
         // A group beyond the last stable offset reads uncommitted records.
         Lag.FirstUnreadOffset <= LastStableOffset
             ? this with
             {
-                Lag = Lag.WithAge(timestampMs, nowMs),
+                Lag = Lag.WithAge(timestampMs, wallClockMs),
                 HasReadable = timestampMs is not null,
             }
             : this;

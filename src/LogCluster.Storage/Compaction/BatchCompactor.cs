@@ -12,7 +12,7 @@ internal sealed class BatchCompactor(
     LatestOffsets latest,
     IReadOnlyDictionary<long, ProducerState> producers,
     long deleteRetentionMs,
-    long nowMs
+    long wallClockMs
 ) : IDisposable
 {
     private readonly RecordBatchBuilder _builder = new();
@@ -23,9 +23,9 @@ internal sealed class BatchCompactor(
     public ReadOnlyMemory<byte> Compact(ReadOnlyMemory<byte> batch, in RecordBatchView view, bool isObsolete, bool mustStay)
     {
         var header = view.Header;
-        var isOver = header.DeleteHorizonMs <= nowMs;
+        var isOver = header.DeleteHorizonMs <= wallClockMs;
         // A retention without an end would overflow to a horizon in the past.
-        var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - nowMs;
+        var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - wallClockMs;
         var needsHorizon = header.IsControl && isObsolete && lacksHorizon;
         // An empty marker would not tell the epoch of its producer.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));
@@ -67,7 +67,7 @@ internal sealed class BatchCompactor(
     /// <param name="isObsolete">See <see cref="Compact"/>.</param>
     public bool MustKeep(in RecordBatchHeader batch, in RecordView record, bool isObsolete)
     {
-        var isOver = batch.DeleteHorizonMs <= nowMs;
+        var isOver = batch.DeleteHorizonMs <= wallClockMs;
         return batch.IsControl ? !(isObsolete && isOver) : !isObsolete && Remains(record, isOver);
     }
 
@@ -93,7 +93,7 @@ internal sealed class BatchCompactor(
             header.BaseSequence
         );
         (_builder.IsTransactional, _builder.IsControl) = (header.IsTransactional, header.IsControl);
-        _builder.DeleteHorizonMs = needsHorizon ? nowMs + deleteRetentionMs : header.DeleteHorizonMs;
+        _builder.DeleteHorizonMs = needsHorizon ? wallClockMs + deleteRetentionMs : header.DeleteHorizonMs;
         if (header.TimestampType == TimestampType.LogAppendTime)
             _builder.LogAppendTimeMs = header.MaxTimestampMs;
         using var records = new RecordReader(view);

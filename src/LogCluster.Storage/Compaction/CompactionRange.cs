@@ -21,7 +21,7 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
     /// latest record of a key after its older ones were removed. So do those above the last stable offset, whose transactions may still be
     /// aborted.
     /// </summary>
-    public static CompactionRange? Find(PartitionLog log, long highWatermark, long nowMs)
+    public static CompactionRange? Find(PartitionLog log, long highWatermark, long wallClockMs)
     {
         var truncations = log.Swaps.Truncations;
         var (view, config, compactedOffset) = (log.View, log.Config, log.CompactedOffset ?? 0);
@@ -33,14 +33,15 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
         for (var i = 0; i < view.Segments.Length - 1 && view.EndOffsetOf(i) <= stableOffset; i++)
         {
             var isDirty = view.EndOffsetOf(i) > firstDirty;
-            if (isDirty && config.MinCompactionLagMs > 0 && nowMs - view.NewestMsOf(i) < config.MinCompactionLagMs)
+            if (isDirty && config.MinCompactionLagMs > 0 && wallClockMs - view.NewestMsOf(i) < config.MinCompactionLagMs)
                 break;
             endOffset = Math.Max(endOffset, view.EndOffsetOf(i));
             if (isDirty)
                 dirtyBytes += view.SizeOf(i);
             else
                 cleanBytes += view.SizeOf(i);
-            isOverdue |= isDirty && config.MaxCompactionLagMs < long.MaxValue && nowMs - view.OldestMsOf(i) > config.MaxCompactionLagMs;
+            isOverdue |=
+                isDirty && config.MaxCompactionLagMs < long.MaxValue && wallClockMs - view.OldestMsOf(i) > config.MaxCompactionLagMs;
         }
 
         return dirtyBytes == 0

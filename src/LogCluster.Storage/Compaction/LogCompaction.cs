@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Compaction;
 /// </summary>
 /// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
 /// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>
-public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulong, ulong) seeds, long keysBytesMax, long nowMs)
+public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulong, ulong) seeds, long keysBytesMax, long wallClockMs)
 {
     /// <summary>Receives the offset of a damaged batch that ended the run. The log serves that batch no more.</summary>
     public Action<long>? Damaged { get; init; }
@@ -41,7 +41,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             yield break;
         var transactions = new CompactedTransactions(aborted);
         var producers = log.GetProducers().ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, nowMs);
+        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, wallClockMs);
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (
             var group in SegmentGroups.Of(
@@ -51,7 +51,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             )
         )
         {
-            using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, compactor, nowMs);
+            using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, compactor, wallClockMs);
             foreach (var bytes in merge.Run().Concat(check.Run(group, merge.Merged)))
                 yield return bytes;
             BytesRead += group.Sum(segment => (long)segment.SizeBytes);

@@ -15,7 +15,7 @@ internal sealed class SegmentMerge(
     Func<LogSegment, IEnumerable<BatchReader>> read,
     CompactedTransactions transactions,
     BatchCompactor compactor,
-    long nowMs
+    long wallClockMs
 ) : IDisposable
 {
     private static int WriteBytes => Knob.Of(1 << 20);
@@ -26,8 +26,8 @@ internal sealed class SegmentMerge(
         log.Directory,
         sources[0].BaseOffset,
         log.Config.Indexes,
-        nowMs,
-        SegmentFile.CleanedAt(nowMs)
+        wallClockMs,
+        SegmentFile.CleanedAt(wallClockMs)
     );
 
     public LogSegment Merged => _merged;

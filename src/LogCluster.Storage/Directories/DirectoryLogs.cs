@@ -55,7 +55,7 @@ internal sealed class DirectoryLogs
 
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
-    public PartitionLog Open(string name, TopicPartition partition, LogConfig config, long nowMs, bool isOnlyCopy = false)
+    public PartitionLog Open(string name, TopicPartition partition, LogConfig config, long wallClockMs, bool isOnlyCopy = false)
     {
         var directory = PathOf(name);
         var log = PartitionLog.Open(
@@ -71,7 +71,7 @@ internal sealed class DirectoryLogs
                 CompactedOffset = Checkpoints.CompactedOffsetOf(partition),
                 WasCleanlyClosed = _wasCleanlyClosed,
                 IsOnlyCopy = isOnlyCopy,
-                NowMs = nowMs,
+                WallClockMs = wallClockMs,
             }
         );
         log.TopicId = PartitionMetadata.Read(Disk, directory);
@@ -81,7 +81,7 @@ internal sealed class DirectoryLogs
         return log;
     }
 
-    public PartitionLog Create(TopicPartition partition, PartitionDirectoryKind kind, Uuid topicId, LogConfig config, long nowMs)
+    public PartitionLog Create(TopicPartition partition, PartitionDirectoryKind kind, Uuid topicId, LogConfig config, long wallClockMs)
     {
         Invariant.Check(Sync.IsHeldByCurrentThread);
         Checkpoints.RemoveFormer(partition);
@@ -92,7 +92,7 @@ internal sealed class DirectoryLogs
         try
         {
             PartitionMetadata.Write(Disk, PathOf(name), topicId, durable: false);
-            var log = Open(name, partition, config, nowMs);
+            var log = Open(name, partition, config, wallClockMs);
             log.TopicId = topicId;
             log.Flusher.OnDirectoryCreated();
             return log;

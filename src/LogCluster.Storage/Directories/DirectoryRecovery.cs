@@ -97,7 +97,7 @@ internal sealed class DirectoryRecovery(
 
     private void ReplayJournal()
     {
-        var replay = new JournalReplay(directory.Disk, directory.Path, directory.Current, directory.Unopened.Keys, options.NowMs);
+        var replay = new JournalReplay(directory.Disk, directory.Path, directory.Current, directory.Unopened.Keys, options.WallClockMs);
         JournalReport = replay.Run(journal);
         foreach (var (partition, fault) in replay.Failed)
         {
@@ -122,7 +122,7 @@ internal sealed class DirectoryRecovery(
                 name,
                 partition,
                 options.TopicConfigs?.GetValueOrDefault(partition.Topic) ?? options.Config,
-                options.NowMs
+                options.WallClockMs
             );
             lock (directory.Sync)
             {

@@ -30,12 +30,12 @@ public sealed class FutureLogs
     }
 
     /// <summary>The log that will replace the partition's log in another log directory, created if there is none.</summary>
-    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs)
+    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs)
     {
         lock (_logs.Sync)
         {
             if (!_logs.Futures.TryGetValue(partition, out var log))
-                _logs.Futures.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Future, topicId, config, nowMs));
+                _logs.Futures.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Future, topicId, config, wallClockMs));
             return log;
         }
     }
@@ -43,13 +43,13 @@ public sealed class FutureLogs
     public bool Delete(TopicPartition partition) => _logs.Remove(_logs.Futures, partition, PartitionDirectoryKind.Deleting);
 
     /// <summary>Makes a future log the log of its partition, which has no other one.</summary>
-    public PartitionLog Promote(TopicPartition partition, long nowMs)
+    public PartitionLog Promote(TopicPartition partition, long wallClockMs)
     {
         lock (_logs.Sync)
         {
             _logs.Futures[partition].Close();
             _logs.Checkpoints.Write();
-            var log = RenameFuture(partition, nowMs);
+            var log = RenameFuture(partition, wallClockMs);
             log.Journal.Attach(_journal);
             _logs.Current.Add(partition, log);
             return log;
@@ -60,7 +60,7 @@ public sealed class FutureLogs
     /// The last step of a move: the log continues in the other directory, and its files here are deleted later. False if that is not
     /// possible yet. The caller keeps others from looking for the log meanwhile.
     /// </summary>
-    internal bool TryMoveAway(LogMove move, long nowMs)
+    internal bool TryMoveAway(LogMove move, long wallClockMs)
     {
         var (log, target) = (move.Log, move.Target.Futures);
         Invariant.Check(target != this);
@@ -68,7 +68,7 @@ public sealed class FutureLogs
         {
             lock (target._logs.Sync)
             {
-                var former = log.TryMove(Complete, () => target.RenameFuture(log.Partition, nowMs), target._journal);
+                var former = log.TryMove(Complete, () => target.RenameFuture(log.Partition, wallClockMs), target._journal);
                 if (former is null)
                     return false;
                 _logs.Current.Remove(log.Partition);
@@ -81,7 +81,7 @@ public sealed class FutureLogs
 
         bool Complete()
         {
-            var isComplete = move.TryComplete(nowMs);
+            var isComplete = move.TryComplete(wallClockMs);
             if (!isComplete)
                 return false;
             // On a full disk this fails while the log can still stay where it is.
@@ -94,7 +94,7 @@ public sealed class FutureLogs
     /// Gives a closed future log the name of the partition's log, and opens it. The checkpoints must have its offsets: only they hide
     /// deleted records after a crash.
     /// </summary>
-    private PartitionLog RenameFuture(TopicPartition partition, long nowMs)
+    private PartitionLog RenameFuture(TopicPartition partition, long wallClockMs)
     {
         Invariant.Check(!_logs.Current.ContainsKey(partition));
         _logs.Futures.Remove(partition, out var future);
@@ -113,7 +113,7 @@ public sealed class FutureLogs
                 LogStartOffset = future.LogStartOffset,
                 RecoveryPoint = future.RecoveryPoint,
                 WasCleanlyClosed = true,
-                NowMs = nowMs,
+                WallClockMs = wallClockMs,
             }
         );
         log.TopicId = future.TopicId;

@@ -13,7 +13,7 @@ internal sealed class JournalReplay(
     string directory,
     IReadOnlyDictionary<TopicPartition, PartitionLog> logs,
     IReadOnlyCollection<TopicPartition> unopened,
-    long nowMs
+    long wallClockMs
 )
 {
     private readonly List<JournalFile> _files = [];
@@ -153,8 +153,8 @@ internal sealed class JournalReplay(
                 return false;
             // An empty log may start in the middle of a batch, after its records were deleted.
             if (first.BaseOffset < log.LogEndOffset && log.LogStartOffset == log.LogEndOffset)
-                log.TruncateFullyAndStartAt(first.BaseOffset, nowMs);
-            AppendResult? appended = piece.From > log.LogEndOffset ? null : log.AppendAsFollower(bytes[missing], nowMs);
+                log.TruncateFullyAndStartAt(first.BaseOffset, wallClockMs);
+            AppendResult? appended = piece.From > log.LogEndOffset ? null : log.AppendAsFollower(bytes[missing], wallClockMs);
             if (appended is not { Succeeded: true })
             {
                 _incomplete.Add(log.Partition);

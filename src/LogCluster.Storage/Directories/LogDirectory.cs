@@ -217,13 +217,13 @@ public sealed class LogDirectory : IDisposable
     /// The log of a partition, created if there is none. A new log becomes durable with its first flush, as a topic may have thousands. The
     /// caller compares <see cref="PartitionLog.TopicId"/>: the log may belong to a deleted topic of the same name.
     /// </summary>
-    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs)
+    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs)
     {
         lock (_logs.Sync)
         {
             if (_logs.Current.TryGetValue(partition, out var log))
                 return log;
-            _logs.Current.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Log, topicId, config, nowMs));
+            _logs.Current.Add(partition, log = _logs.Create(partition, PartitionDirectoryKind.Log, topicId, config, wallClockMs));
             log.Journal.Attach(Journal);
             return log;
         }
@@ -234,7 +234,7 @@ public sealed class LogDirectory : IDisposable
     /// with the directory.
     /// </summary>
     /// <param name="isOnlyCopy">No other node has it: see <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
-    public PartitionLog OpenMetadataLog(LogConfig config, long nowMs, bool isOnlyCopy = false)
+    public PartitionLog OpenMetadataLog(LogConfig config, long wallClockMs, bool isOnlyCopy = false)
     {
         lock (_logs.Sync)
         {
@@ -242,13 +242,13 @@ public sealed class LogDirectory : IDisposable
                 return _logs.Metadata;
             var name = DirectoryLogs.MetadataPartition.ToString();
             if (_disk.DirectoryExists(_logs.PathOf(name)))
-                return _logs.Metadata = _logs.Open(name, DirectoryLogs.MetadataPartition, config, nowMs, isOnlyCopy);
+                return _logs.Metadata = _logs.Open(name, DirectoryLogs.MetadataPartition, config, wallClockMs, isOnlyCopy);
             return _logs.Metadata = _logs.Create(
                 DirectoryLogs.MetadataPartition,
                 PartitionDirectoryKind.Log,
                 Uuid.MetadataTopic,
                 config,
-                nowMs
+                wallClockMs
             );
         }
     }

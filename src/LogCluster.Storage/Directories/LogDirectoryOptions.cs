@@ -10,7 +10,7 @@ public sealed record LogDirectoryOptions
     public IReadOnlyDictionary<string, LogConfig>? TopicConfigs { get; init; }
 
     /// <summary>Wall clock.</summary>
-    public long NowMs { get; init; }
+    public long WallClockMs { get; init; }
 
     /// <summary>Source of the ids in the names of deleted, future and stray directories, and of the sync marker of the journal.</summary>
     public Random Random { get; init; } = new(0);

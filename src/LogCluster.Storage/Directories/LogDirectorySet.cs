@@ -181,13 +181,13 @@ public sealed class LogDirectorySet : IDisposable
     /// The log of a partition, created if there is none: in a directory with free space, preferably the one with this id, else the one with
     /// the fewest logs. Throws IOException when no directory can create it.
     /// </summary>
-    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs, Uuid preferred = default)
+    public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs, Uuid preferred = default)
     {
         lock (_places)
-            return Find(partition) ?? Create(partition, topicId, config, nowMs, preferred);
+            return Find(partition) ?? Create(partition, topicId, config, wallClockMs, preferred);
     }
 
-    private PartitionLog Create(TopicPartition partition, Uuid topicId, LogConfig config, long nowMs, Uuid preferred)
+    private PartitionLog Create(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs, Uuid preferred)
     {
         IOException? fault = null;
         var open = OnlineForPartitions.Where(directory => !directory.IsCordoned || directory.Id == preferred).ToList();
@@ -202,7 +202,7 @@ public sealed class LogDirectorySet : IDisposable
         {
             try
             {
-                return directory.GetOrCreate(partition, topicId, config, nowMs);
+                return directory.GetOrCreate(partition, topicId, config, wallClockMs);
             }
             catch (IOException e)
             {
@@ -256,7 +256,7 @@ public sealed class LogDirectorySet : IDisposable
     /// Begins to move a log to another directory; see <see cref="LogMove"/>. A move to a third directory ends, and a move to the log's own
     /// directory only does that. Throws <see cref="IOException"/>.
     /// </summary>
-    public void BeginMove(PartitionLog log, LogDirectory target, Uuid topicId, long nowMs)
+    public void BeginMove(PartitionLog log, LogDirectory target, Uuid topicId, long wallClockMs)
     {
         lock (_places)
         {
@@ -269,27 +269,27 @@ public sealed class LogDirectorySet : IDisposable
                 directory.Futures.Delete(log.Partition);
             if (Of(log) == target)
                 return;
-            target.Futures.GetOrCreate(log.Partition, topicId, log.Config, nowMs);
+            target.Futures.GetOrCreate(log.Partition, topicId, log.Config, wallClockMs);
             log.Swaps.IsMoving = true;
         }
     }
 
     /// <summary>Ends a move under way; the log stays where it is. Throws <see cref="IOException"/>.</summary>
-    public void EndMove(PartitionLog log, long nowMs) => BeginMove(log, Of(log), Uuid.Zero, nowMs);
+    public void EndMove(PartitionLog log, long wallClockMs) => BeginMove(log, Of(log), Uuid.Zero, wallClockMs);
 
     /// <summary>
     /// Lets the future log take the place of the log. False if it lacks too much, or if the log cannot move now. Appends wait for some
     /// milliseconds. Throws <see cref="IOException"/>; the log has failed then if the fault came in the very last step.
     /// </summary>
-    public bool TryFinish(LogMove move, long nowMs)
+    public bool TryFinish(LogMove move, long wallClockMs)
     {
-        if (!move.TryPrepare(nowMs))
+        if (!move.TryPrepare(wallClockMs))
             return false;
         lock (_places)
         {
             if (Find(move.Log.Partition) != move.Log || !move.IsUnderWay)
                 return false;
-            var hasMoved = Of(move.Log).Futures.TryMoveAway(move, nowMs);
+            var hasMoved = Of(move.Log).Futures.TryMoveAway(move, wallClockMs);
             if (!hasMoved)
                 return false;
         }
@@ -305,7 +305,7 @@ public sealed class LogDirectorySet : IDisposable
     /// Call it for a partition that lost its log during a move. Its future log becomes the log if the controller knows its directory: it
     /// had nearly all records then (KIP-858). Any other one is deleted.
     /// </summary>
-    public void RecoverFuture(TopicPartition partition, Uuid topicId, Uuid directoryId, long nowMs)
+    public void RecoverFuture(TopicPartition partition, Uuid topicId, Uuid directoryId, long wallClockMs)
     {
         lock (_places)
         {
@@ -314,7 +314,7 @@ public sealed class LogDirectorySet : IDisposable
                 if (directory.Futures.Find(partition) is not { } copy)
                     continue;
                 if (copy.TopicId == topicId && directory.Id == directoryId && Find(partition) is null)
-                    directory.Futures.Promote(partition, nowMs);
+                    directory.Futures.Promote(partition, wallClockMs);
                 else
                     directory.Futures.Delete(partition);
             }

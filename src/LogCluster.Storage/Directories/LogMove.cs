@@ -38,13 +38,13 @@ public sealed class LogMove
     /// Copies the next records. Returns fewer bytes than <see cref="StepBytes"/> when it has reached the end of the log. CORRUPT_MESSAGE
     /// when the log is damaged there. Throws <see cref="IOException"/>, and <see cref="ObjectDisposedException"/> when the log was deleted.
     /// </summary>
-    public ErrorCode CopyNext(long nowMs, out int bytes)
+    public ErrorCode CopyNext(long wallClockMs, out int bytes)
     {
         bytes = 0;
-        Align(nowMs);
+        Align(wallClockMs);
         while (bytes < StepBytes)
         {
-            if (Copy(nowMs, out var copiedBytes) is var error and not ErrorCode.None)
+            if (Copy(wallClockMs, out var copiedBytes) is var error and not ErrorCode.None)
                 return error;
             if (copiedBytes == 0)
                 break;
@@ -55,7 +55,7 @@ public sealed class LogMove
     }
 
     /// <summary>Copies batches of one segment; 0 bytes at the end of the log.</summary>
-    private ErrorCode Copy(long nowMs, out int bytes)
+    private ErrorCode Copy(long wallClockMs, out int bytes)
     {
         bytes = 0;
         var read = Log.ReadChecked(NextOffset, StepBytes);
@@ -71,12 +71,12 @@ public sealed class LogMove
         slice.CopyTo(0, batches.Span);
         // A log may start in the middle of a batch, after its records were deleted.
         if (RecordBatchHeader.TryRead(batches.Span, out var first) == BatchReadStatus.Complete && first.BaseOffset < NextOffset)
-            _future.TruncateTo(first.BaseOffset, nowMs);
+            _future.TruncateTo(first.BaseOffset, wallClockMs);
         var from = NextOffset;
-        var error = _future.AppendAsFollower(batches.Memory, nowMs).Error;
+        var error = _future.AppendAsFollower(batches.Memory, wallClockMs).Error;
         if (error != ErrorCode.None || FutureHas(from, batches.Span))
             return error;
-        _future.TruncateTo(from, nowMs);
+        _future.TruncateTo(from, wallClockMs);
         throw new IOException($"{_future.Directory} differs at offset {from} from what was written to it");
     }
 
@@ -92,18 +92,18 @@ public sealed class LogMove
     }
 
     /// <summary>Truncates the copy where the log was truncated, and deletes from it what was deleted from the log.</summary>
-    private void Align(long nowMs)
+    private void Align(long wallClockMs)
     {
         _future.Config = Log.Config with { DeletesByRetention = false, FlushMessages = long.MaxValue, FlushesInGroups = false };
         var startOffset = Log.LogStartOffset;
         if (startOffset < _future.LogStartOffset || startOffset > _future.LogEndOffset)
-            _future.TruncateFullyAndStartAt(startOffset, nowMs);
+            _future.TruncateFullyAndStartAt(startOffset, wallClockMs);
         for (var end = FindSharedEnd(); end < _future.LogEndOffset; end = FindSharedEnd())
-            _future.TruncateTo(end, nowMs);
+            _future.TruncateTo(end, wallClockMs);
         if (startOffset > _future.LogStartOffset)
         {
             _future.Retention.AdvanceLogStartOffset(startOffset);
-            _future.Retention.DeleteOldSegments(startOffset, nowMs);
+            _future.Retention.DeleteOldSegments(startOffset, wallClockMs);
         }
 
         // The copy has no readers, and the end of the move flushes it. So neither file.delete.delay.ms nor flush.ms applies to it.
@@ -130,12 +130,12 @@ public sealed class LogMove
     /// <summary>
     /// Makes nearly everything durable, before appends have to wait for the rest. False if the log grows faster than it can be copied.
     /// </summary>
-    internal bool TryPrepare(long nowMs)
+    internal bool TryPrepare(long wallClockMs)
     {
         _future.Flush();
         for (var step = 0; step < CatchUpStepsMax; step++)
         {
-            if (CopyNext(nowMs, out var bytes) != ErrorCode.None)
+            if (CopyNext(wallClockMs, out var bytes) != ErrorCode.None)
                 return false;
             if (bytes < StepBytes)
                 return true;
@@ -145,13 +145,13 @@ public sealed class LogMove
     }
 
     /// <summary>Copies the rest and closes the copy, while nothing changes the log. False if too much is left.</summary>
-    internal bool TryComplete(long nowMs)
+    internal bool TryComplete(long wallClockMs)
     {
         // The last step finds nothing to copy, but may have to delete what was deleted from the log.
         var bytes = StepBytes;
         for (var step = 0; bytes > 0; step++)
         {
-            if (step == LastStepsMax || CopyNext(nowMs, out bytes) != ErrorCode.None)
+            if (step == LastStepsMax || CopyNext(wallClockMs, out bytes) != ErrorCode.None)
                 return false;
         }
 

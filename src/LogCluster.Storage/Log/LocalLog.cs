@@ -79,9 +79,9 @@ internal sealed class LocalLog
         }
     }
 
-    public void RollAt(long baseOffset, long nowMs, bool keepsActive = true)
+    public void RollAt(long baseOffset, long wallClockMs, bool keepsActive = true)
     {
-        var segments = Files.Segments.Roll(_view, baseOffset, Config, nowMs, keepsActive);
+        var segments = Files.Segments.Roll(_view, baseOffset, Config, wallClockMs, keepsActive);
         Files.Gapless.Extend(baseOffset == _view.LogEndOffset ? Active.BaseOffset : baseOffset, baseOffset);
         Publish(segments, _view.LogStartOffset, _view.LogEndOffset, -1, 0);
     }

@@ -127,7 +127,7 @@ public sealed class PartitionLog : IDisposable
     /// <paramref name="batches"/>, which the log does not keep. Refuses batches that contradict the producer state, and answers a duplicate
     /// with its first offsets. With flush.messages at 1 the batches are durable on return.
     /// </summary>
-    public AppendResult AppendAsLeader(Memory<byte> batches, LeaderEpoch epoch, AppendOrigin origin, long nowMs)
+    public AppendResult AppendAsLeader(Memory<byte> batches, LeaderEpoch epoch, AppendOrigin origin, long wallClockMs)
     {
         lock (_local.Sync)
         {
@@ -143,7 +143,7 @@ public sealed class PartitionLog : IDisposable
                     staged = StagedAppend.AsLeader(batches, _local.View.LogEndOffset, epoch, origin, _local.Producers);
             }
 
-            return AppendStaged(batches, staged, nowMs);
+            return AppendStaged(batches, staged, wallClockMs);
         }
     }
 
@@ -151,23 +151,23 @@ public sealed class PartitionLog : IDisposable
     /// Appends batches from another replica's log and keeps their offsets and epochs. Ends before the first damaged batch, and refuses it
     /// if nothing precedes it (CORRUPT_MESSAGE). Refuses batches below the log end offset (OFFSET_OUT_OF_RANGE).
     /// </summary>
-    public AppendResult AppendAsFollower(ReadOnlyMemory<byte> batches, long nowMs)
+    public AppendResult AppendAsFollower(ReadOnlyMemory<byte> batches, long wallClockMs)
     {
         lock (_local.Sync)
         {
             if (!IsUsable)
                 return AppendResult.Refused(ErrorCode.KafkaStorageError);
             var staged = StagedAppend.AsFollower(batches, _local.View.LogEndOffset, _local.Producers);
-            return AppendStaged(batches, staged, nowMs);
+            return AppendStaged(batches, staged, wallClockMs);
         }
     }
 
-    private AppendResult AppendStaged(ReadOnlyMemory<byte> batches, StagedAppend staged, long nowMs)
+    private AppendResult AppendStaged(ReadOnlyMemory<byte> batches, StagedAppend staged, long wallClockMs)
     {
         var end = _local.View.LogEndOffset;
         if (staged.MustBeWritten && !batches.IsEmpty)
         {
-            Write(batches[..staged.SizeBytes], staged.Result, staged.LastEpoch, nowMs);
+            Write(batches[..staged.SizeBytes], staged.Result, staged.LastEpoch, wallClockMs);
             Journal.Append(end, batches[..staged.SizeBytes]);
         }
         else
@@ -181,14 +181,14 @@ public sealed class PartitionLog : IDisposable
         return staged.Result;
     }
 
-    private void Write(ReadOnlyMemory<byte> batches, in AppendResult result, LeaderEpoch lastEpoch, long nowMs)
+    private void Write(ReadOnlyMemory<byte> batches, in AppendResult result, LeaderEpoch lastEpoch, long wallClockMs)
     {
         try
         {
             if (Config.FlushesInGroups && Journal.Shortage is { } shortage)
                 throw shortage;
-            if (RollPolicy.ShouldRoll(_local.Active, Config, Partition, batches.Length, result, nowMs))
-                _local.RollAt(RollPolicy.BaseOffset(_local.View.LogEndOffset, result), nowMs);
+            if (RollPolicy.ShouldRoll(_local.Active, Config, Partition, batches.Length, result, wallClockMs))
+                _local.RollAt(RollPolicy.BaseOffset(_local.View.LogEndOffset, result), wallClockMs);
             LeaderEpochs.AssignFrom(batches.Span, lastEpoch);
             _local.Active.LoadIndexes();
             _local.Active.Write(batches.Span);
@@ -202,11 +202,11 @@ public sealed class PartitionLog : IDisposable
         }
 
         var position = _local.Active.SizeBytes;
-        _local.Active.LastAppendMs = nowMs;
+        _local.Active.LastAppendMs = wallClockMs;
         try
         {
             _local.Active.AddToIndexes(batches.Span);
-            _local.Producers.Commit(result.LastOffset + 1, _addAborted, nowMs);
+            _local.Producers.Commit(result.LastOffset + 1, _addAborted, wallClockMs);
         }
         catch
         {
@@ -229,13 +229,13 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>Starts a new segment at the log end offset, unless the active one is empty.</summary>
-    public void Roll(long nowMs)
+    public void Roll(long wallClockMs)
     {
         lock (_local.Sync)
         {
             _local.CheckUsable();
             if (_local.Active.SizeBytes > 0)
-                _local.RollAt(_local.View.LogEndOffset, nowMs);
+                _local.RollAt(_local.View.LogEndOffset, wallClockMs);
         }
     }
 
@@ -291,10 +291,10 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>Removes producers that were idle for producer.id.expiration.ms; returns how many.</summary>
-    public int RemoveExpiredProducers(long nowMs)
+    public int RemoveExpiredProducers(long wallClockMs)
     {
         lock (_local.Sync)
-            return _local.Producers.RemoveExpired(nowMs, Config.ProducerIdExpirationMs);
+            return _local.Producers.RemoveExpired(wallClockMs, Config.ProducerIdExpirationMs);
     }
 
     /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>
@@ -354,10 +354,10 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <inheritdoc cref="LogTruncation.TruncateTo"/>
-    public long TruncateTo(long offset, long nowMs) => Truncation.TruncateTo(offset, nowMs);
+    public long TruncateTo(long offset, long wallClockMs) => Truncation.TruncateTo(offset, wallClockMs);
 
     /// <inheritdoc cref="LogTruncation.TruncateFullyAndStartAt"/>
-    public void TruncateFullyAndStartAt(long offset, long nowMs) => Truncation.TruncateFullyAndStartAt(offset, nowMs);
+    public void TruncateFullyAndStartAt(long offset, long wallClockMs) => Truncation.TruncateFullyAndStartAt(offset, wallClockMs);
 
     /// <inheritdoc cref="LogFlusher.Flush"/>
     public void Flush() => Flusher.Flush();

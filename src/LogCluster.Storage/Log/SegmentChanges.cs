@@ -24,7 +24,7 @@ internal sealed class SegmentChanges(
 
     /// <summary>Seals the active segment and adds a new one.</summary>
     /// <param name="isKept">False if the active segment is deleted next: a full disk may have no room for its indexes.</param>
-    public LogSegment[] Roll(LogView view, long baseOffset, LogConfig config, long nowMs, bool isKept = true)
+    public LogSegment[] Roll(LogView view, long baseOffset, LogConfig config, long wallClockMs, bool isKept = true)
     {
         var segments = view.Segments;
         var active = segments[^1];
@@ -45,7 +45,7 @@ internal sealed class SegmentChanges(
         }
 
         unflushed.OnNamesChanged();
-        return [.. segments, LogSegment.Create(disk, directory, baseOffset, config.Indexes, nowMs)];
+        return [.. segments, LogSegment.Create(disk, directory, baseOffset, config.Indexes, wallClockMs)];
     }
 
     /// <summary>Removes all batches that end at or above the offset; also returns the new log end offset.</summary>
@@ -175,7 +175,7 @@ internal static class RollPolicy
         TopicPartition partition,
         int appendBytes,
         in AppendResult append,
-        long nowMs
+        long wallClockMs
     )
     {
         if (!active.CanHold(append.LastOffset))
@@ -185,7 +185,7 @@ internal static class RollPolicy
         return (long)active.SizeBytes + appendBytes > config.SegmentBytes
             || active.Offsets.IsFull
             || active.Times.IsFull
-            || AgeMs(active, append.MaxTimestampMs, nowMs) > config.SegmentMs - JitterMs(config, partition, active.BaseOffset);
+            || AgeMs(active, append.MaxTimestampMs, wallClockMs) > config.SegmentMs - JitterMs(config, partition, active.BaseOffset);
     }
 
     /// <summary>
@@ -196,8 +196,10 @@ internal static class RollPolicy
         append.LastOffset - logEndOffset <= int.MaxValue ? logEndOffset : append.BaseOffset;
 
     /// <summary>Returns the age of the active segment by the timestamps of the batches, or by the wall clock when they have none.</summary>
-    private static long AgeMs(LogSegment active, long maxTimestampMs, long nowMs) =>
-        active.FirstTimestampMs < 0 ? nowMs - active.CreatedMs : (maxTimestampMs < 0 ? nowMs : maxTimestampMs) - active.FirstTimestampMs;
+    private static long AgeMs(LogSegment active, long maxTimestampMs, long wallClockMs) =>
+        active.FirstTimestampMs < 0
+            ? wallClockMs - active.CreatedMs
+            : (maxTimestampMs < 0 ? wallClockMs : maxTimestampMs) - active.FirstTimestampMs;
 
     /// <summary>How much earlier than segment.ms this segment rolls: different for each segment, and the same at each call.</summary>
     private static long JitterMs(LogConfig config, TopicPartition partition, long baseOffset)

@@ -15,7 +15,7 @@ internal static class ProducerReplay
         List<LogSegment> segments,
         long endOffset,
         bool isStartCompacted,
-        long nowMs
+        long wallClockMs
     )
     {
         var firstOffset = segments[0].BaseOffset;
@@ -50,7 +50,7 @@ internal static class ProducerReplay
             while (reader.MoveNext() && reader.Header.LastOffset < endOffset)
             {
                 if (reader.Header.BaseOffset >= from)
-                    Stage(table, reader, aborted: null, nowMs);
+                    Stage(table, reader, aborted: null, wallClockMs);
             }
         }
 
@@ -84,10 +84,10 @@ internal static class ProducerReplay
     /// <summary>
     /// Applies the reader's current batch. A transaction that it aborts is added to the index of <paramref name="segment"/>.
     /// </summary>
-    public static void Apply(ProducerStateTable table, LogSegment segment, BatchReader reader, long nowMs) =>
-        Stage(table, reader, segment, nowMs);
+    public static void Apply(ProducerStateTable table, LogSegment segment, BatchReader reader, long wallClockMs) =>
+        Stage(table, reader, segment, wallClockMs);
 
-    private static void Stage(ProducerStateTable table, BatchReader reader, LogSegment? aborted, long nowMs)
+    private static void Stage(ProducerStateTable table, BatchReader reader, LogSegment? aborted, long wallClockMs)
     {
         // The content of a marker matters, so a damaged one is skipped.
         if (!reader.Header.HasProducerId || (reader.Header.IsControl && !reader.IsCrcValid))
@@ -96,7 +96,7 @@ internal static class ProducerReplay
         table.Commit(
             reader.Header.NextOffset,
             aborted is null ? null : (transaction, lastStableOffset) => AddAborted(aborted, transaction, lastStableOffset),
-            nowMs
+            wallClockMs
         );
     }
 

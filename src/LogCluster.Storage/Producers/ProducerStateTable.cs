@@ -80,11 +80,11 @@ internal sealed class ProducerStateTable
     /// Applies the staged batches; the log now ends at <paramref name="logEndOffset"/>. Calls <paramref name="aborted"/> for each aborted
     /// transaction, with the last stable offset at its marker, for the transaction index.
     /// </summary>
-    public void Commit(long logEndOffset, Action<CompletedTransaction, long>? aborted, long nowMs)
+    public void Commit(long logEndOffset, Action<CompletedTransaction, long>? aborted, long wallClockMs)
     {
         foreach (var (producerId, state) in _staged)
         {
-            state.LastSeenMs = nowMs;
+            state.LastSeenMs = wallClockMs;
             (_producers ??= [])[producerId] = state;
         }
 
@@ -120,10 +120,10 @@ internal sealed class ProducerStateTable
     public bool RemoveTransactionsEndedBelow(long offset) => _transactions?.RemoveEndedBelow(offset) == true;
 
     /// <summary>Removes producers that were idle for <c>producer.id.expiration.ms</c> and have no open transaction.</summary>
-    public int RemoveExpired(long nowMs, int expirationMs)
+    public int RemoveExpired(long wallClockMs, int expirationMs)
     {
         bool IsExpired(ProducerState state) =>
-            state.TransactionFirstOffset is null && nowMs - Math.Max(state.LastSeenMs, state.LastTimestampMs) >= expirationMs;
+            state.TransactionFirstOffset is null && wallClockMs - Math.Max(state.LastSeenMs, state.LastTimestampMs) >= expirationMs;
 
         var expired = _producers is null ? [] : _producers.Values.Where(IsExpired).ToList();
         foreach (var state in expired)

@@ -66,10 +66,20 @@ internal sealed class LogSegment
     }
 
     /// <summary>Creates an empty log file, and throws if its name is taken. The index files follow when the segment is sealed.</summary>
-    public static LogSegment Create(IDisk disk, string directory, long baseOffset, IndexSettings indexes, long nowMs, string suffix = "")
+    public static LogSegment Create(
+        IDisk disk,
+        string directory,
+        long baseOffset,
+        IndexSettings indexes,
+        long wallClockMs,
+        string suffix = ""
+    )
     {
-        var segment = new LogSegment(disk, directory, baseOffset, indexes, 0, hasTransactionIndex: false, suffix) { CreatedMs = nowMs };
-        segment.LastAppendMs = nowMs;
+        var segment = new LogSegment(disk, directory, baseOffset, indexes, 0, hasTransactionIndex: false, suffix)
+        {
+            CreatedMs = wallClockMs,
+        };
+        segment.LastAppendMs = wallClockMs;
         segment._file = disk.Open(segment.Path, DiskOpen.CreateNew);
         segment.StartIndexes();
         return segment;

@@ -26,7 +26,7 @@ public readonly record struct SegmentFile(string Directory, long Offset, string 
     /// <see cref="Cleaned"/> with the time at which a run began. Another run on the same offsets may still write, or delete, its own files:
     /// one on a former log of the partition, for example.
     /// </summary>
-    public static string CleanedAt(long nowMs) => $".{nowMs}{Cleaned}";
+    public static string CleanedAt(long wallClockMs) => $".{wallClockMs}{Cleaned}";
 
     /// <summary>Suffix of a complete file that replaces others; after a crash the next start completes the replacement.</summary>
     public const string Swap = ".swap";

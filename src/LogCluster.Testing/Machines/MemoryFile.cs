@@ -12,7 +12,7 @@ internal sealed class MemoryFile(TimeProvider time) : IDiskFile
 
     /// <summary>A missing page reads as zeros.</summary>
     private readonly Dictionary<long, byte[]> _pages = [];
-    private DiskFileInfo _info = new(0, time.GetUtcNow().ToUnixTimeMilliseconds());
+    private DiskFileInfo _info = new(0, time.WallClockMs());
 
     public DiskFileInfo Info
     {
@@ -76,7 +76,7 @@ internal sealed class MemoryFile(TimeProvider time) : IDiskFile
         }
     }
 
-    private void OnChanged(long length) => _info = new(length, time.GetUtcNow().ToUnixTimeMilliseconds());
+    private void OnChanged(long length) => _info = new(length, time.WallClockMs());
 
     public void Advise(DiskAdvice advice, long offset, int lengthBytes) { }
 

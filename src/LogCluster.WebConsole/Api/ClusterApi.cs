@@ -68,7 +68,7 @@ internal static class ClusterApi
 
     private static Task<View<TrafficPoint[]>> TrafficAsync(Session session, int minutes = 15) =>
         session.ViewAsync($"traffic {minutes}", async admin =>
-            PointsOf(await admin.Nodes.TrafficAsync(Math.Max(0, admin.NowMs() - (minutes * 60_000L))))
+            PointsOf(await admin.Nodes.TrafficAsync(Math.Max(0, admin.WallClockMs() - (minutes * 60_000L))))
         );
 
     internal static TrafficPoint[] PointsOf(List<TrafficReport> brokers)

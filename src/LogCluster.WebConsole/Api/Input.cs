@@ -12,5 +12,5 @@ internal static class Input
     public static OffsetPosition Position(string text) =>
         PositionText.TryParse(text.Trim()) ?? throw BadRequest($"'{text}' is not a position. Use {PositionText.Help}.");
 
-    public static long NowMs(this AdminClient admin) => admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+    public static long WallClockMs(this AdminClient admin) => admin.Cluster.Time.WallClockMs();
 }

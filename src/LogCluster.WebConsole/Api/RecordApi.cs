@@ -113,7 +113,7 @@ internal static class RecordApi
         using var producer = await RecordProducer.CreateAsync(admin.Cluster, info, new());
         await producer.AppendAsync(
             record.Partition,
-            admin.NowMs(),
+            admin.WallClockMs(),
             record.Key,
             record.Value,
             [.. record.Headers.Select(header => RecordHeader.Of(header.Name, header.Value))]

@@ -2,7 +2,6 @@ using LogCluster.Admin;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Search;
-using LogCluster.Core;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;

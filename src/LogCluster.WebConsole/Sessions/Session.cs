@@ -174,7 +174,7 @@ internal static class View
 {
     public static async Task<View<T>> OfAsync<T>(AdminClient admin, Func<AdminClient, Task<T>> read)
     {
-        var atMs = admin.Cluster.Time.GetUtcNow().ToUnixTimeMilliseconds();
+        var atMs = admin.Cluster.Time.WallClockMs();
         var (data, gaps) = await admin.Cluster.WithGapsAsync(() => read(admin));
         return new(data, Advice.Explain(gaps, "This is incomplete: "), atMs);
     }

@@ -35,7 +35,7 @@ public sealed class DispatcherTests
         string?[] actions = [null, null, null, "cancel", "replace", "prepare", "prepare", "commit", "rollback"];
         for (var offset = 0; offset < 200; offset++)
         {
-            var nowMs = exchange.NowMs;
+            var nowMs = exchange.WallClockMs;
             var record = new Record(
                 offset,
                 $"id {random.Next(8)}",
@@ -46,9 +46,9 @@ public sealed class DispatcherTests
             while (!dispatcher.TryAccept(record.ToMessage(), nowMs))
                 Commit();
             log.Time.Advance(TimeSpan.FromMilliseconds(random.Next(15)));
-            model.Fire(exchange.NowMs);
-            while (schedule.NextMs <= exchange.NowMs)
-                dispatcher.FireDue(exchange.NowMs);
+            model.Fire(exchange.WallClockMs);
+            while (schedule.NextMs <= exchange.WallClockMs)
+                dispatcher.FireDue(exchange.WallClockMs);
             Commit();
             if (random.Next(20) == 0)
                 (exchange, schedule, dispatcher) = Load(log, rules, outboxes);

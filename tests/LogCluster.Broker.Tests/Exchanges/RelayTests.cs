@@ -17,7 +17,16 @@ public sealed class RelayTests : IDisposable
     public RelayTests()
     {
         _node.Create("a");
-        _node.Use(connection => connection.CreateTopicAsync("x", PartitionCount, ("exchange.type", "fanout"), ("exchange.bindings", "a"), ("exchange.delay.ms", "20000"), ("exchange.deduplication.window.ms", "5000")));
+        _node.Use(connection =>
+            connection.CreateTopicAsync(
+                "x",
+                PartitionCount,
+                ("exchange.type", "fanout"),
+                ("exchange.bindings", "a"),
+                ("exchange.delay.ms", "20000"),
+                ("exchange.deduplication.window.ms", "5000")
+            )
+        );
     }
 
     public static TheoryData<int, int> Orders => new() { { Usual[0], Usual[1] }, { Usual[1], Usual[0] } };
@@ -39,7 +48,17 @@ public sealed class RelayTests : IDisposable
         var cancelledMs = _node.NowMs;
         _node.Wait(1);
         Put(one, "later");
-        Append(one, new("0", "order", ("x-message-id", "1"), (QueueHeaders.Action, "cancel"), (QueueHeaders.Relay, $"{cancelledMs}"), (QueueHeaders.Origin, $"x:{other}:0:x")));
+        Append(
+            one,
+            new(
+                "0",
+                "order",
+                ("x-message-id", "1"),
+                (QueueHeaders.Action, "cancel"),
+                (QueueHeaders.Relay, $"{cancelledMs}"),
+                (QueueHeaders.Origin, $"x:{other}:0:x")
+            )
+        );
         Assert.Equal(["later"], Arrived());
     }
 
@@ -77,7 +96,10 @@ public sealed class RelayTests : IDisposable
     public void Dispose() => _node.Dispose();
 
     private void Put(int partition, string value, string? action = null) =>
-        Append(partition, new("order", value, action is null ? [("x-message-id", "1")] : [("x-message-id", "1"), (QueueHeaders.Action, action)]));
+        Append(
+            partition,
+            new("order", value, action is null ? [("x-message-id", "1")] : [("x-message-id", "1"), (QueueHeaders.Action, action)])
+        );
 
     private void Append(int partition, TextRecord record)
     {

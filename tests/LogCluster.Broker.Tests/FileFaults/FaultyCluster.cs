@@ -168,7 +168,7 @@ internal sealed class FaultyCluster
     private static void AbortTransaction(Simulation.Disk.SimulatedDisk disk)
     {
         var nowMs = Support.Batches.FirstTimestampMs + (Batches * 1_000);
-        using var directory = LogDirectory.Open(disk, DataDirectory, new LogDirectoryOptions { NowMs = nowMs });
+        using var directory = LogDirectory.Open(disk, DataDirectory, new LogDirectoryOptions { WallClockMs = nowMs });
         var log = directory.Find(new TopicPartition("t", 0))!;
         Assert.True(
             log.AppendAsLeader(

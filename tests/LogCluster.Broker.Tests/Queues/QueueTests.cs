@@ -415,7 +415,21 @@ public sealed class QueueTests : IDisposable
     [Fact]
     public void A_worker_that_acknowledges_in_requests_of_their_own_is_served_by_all_partitions()
     {
-        _node.Call(new CreatePartitionsRequest { Topics = [new() { Name = Worker.Topic, Count = 2, Assignments = null }] }, version: 3);
+        _node.Call(
+            new CreatePartitionsRequest
+            {
+                Topics =
+                [
+                    new()
+                    {
+                        Name = Worker.Topic,
+                        Count = 2,
+                        Assignments = null,
+                    },
+                ],
+            },
+            version: 3
+        );
         Put("a", "b", "c", "d", "e");
         _node.Use(connection => connection.ProduceAsync(Worker.Topic, Batches.Of("a", "b", "c", "d", "e"), partition: 1));
         var (a, served) = (new Worker(_node), new List<int>());

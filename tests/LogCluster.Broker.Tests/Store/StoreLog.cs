@@ -30,7 +30,7 @@ internal sealed class StoreLog : IDisposable
     /// <param name="endOffset">The new leader lacks the records from here on.</param>
     public BlobLog Lead(long? endOffset = null)
     {
-        _log.TruncateTo(endOffset ?? _log.LogEndOffset, nowMs: 0);
+        _log.TruncateTo(endOffset ?? _log.LogEndOffset, wallClockMs: 0);
         var epoch = new LeaderEpoch((Partition?.Leadership.Epoch.Value ?? 0) + 1);
         var context = new ReplicationContext(Self, Time, new ImageBrokers(Self));
         Partition = new(new Uuid(1), _log, PartitionSettings.Default, new(Self, epoch, 0, [Self], [Self]), context, _log.LogEndOffset);

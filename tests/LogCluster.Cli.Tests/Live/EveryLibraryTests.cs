@@ -2,11 +2,14 @@ using System.Collections.Concurrent;
 using System.Text.Json;
 using Confluent.Kafka;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Harness.Clients;
 using static LogCluster.Cli.Tests.Support.ClientHabits;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>The promises of exchanges, holds and queues, with each client library that has the feature, and with two of them mixed.</summary>
+/// <summary>
+/// The promises of exchanges, holds and queues, with each client library that has the feature, and with two of them mixed.
+/// </summary>
 public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroker>
 {
     private Logctl Logctl => live.Logctl;
@@ -149,10 +152,18 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         const int JobCount = 20_000;
         var (name, printed) = ($"jobs-{string.Join('-', libraries)}", new ConcurrentQueue<string>());
         await Logctl.LinesAsync($"topics create {name} dlq.{name} --partitions 2 --config errors.deadletterqueue.group.enable=true");
-        await Logctl.LinesAsync($"config alter group/{name} --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=dlq.{name}");
+        await Logctl.LinesAsync(
+            $"config alter group/{name} --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=dlq.{name}"
+        );
         var jobs = Enumerable.Range(0, JobCount).Select(number => $"{number % 2}:{number}").ToList();
-        using (var producer = new ProducerBuilder<string, string>(new ProducerConfig { BootstrapServers = live.Broker.Bootstrap, BatchNumMessages = 100 }).Build())
-            await Task.WhenAll(jobs.Select((job, number) => producer.ProduceAsync(new TopicPartition(name, number % 2), new() { Value = job })));
+        using (
+            var producer = new ProducerBuilder<string, string>(
+                new ProducerConfig { BootstrapServers = live.Broker.Bootstrap, BatchNumMessages = 100 }
+            ).Build()
+        )
+            await Task.WhenAll(
+                jobs.Select((job, number) => producer.ProduceAsync(new TopicPartition(name, number % 2), new() { Value = job }))
+            );
         await Logctl.LinesAsync($"produce {name}", "poison\nbusy");
         var habits = new ClientHabits(live.Broker.Bootstrap, name);
         await using var first = habits.StartWorker(libraries[0], printed);
@@ -170,6 +181,9 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
     private Task<CommandResult> UntilAssignedAsync(string group, int memberCount) =>
         Wait.ForAsync(
             () => Logctl.RunAsync($"groups describe {group} --members -o jsonl"),
-            members => members.Objects.Count(member => member.GetProperty("partitions") is { ValueKind: JsonValueKind.Array } own && own.GetArrayLength() > 0) == memberCount
+            members =>
+                members.Objects.Count(member =>
+                    member.GetProperty("partitions") is { ValueKind: JsonValueKind.Array } own && own.GetArrayLength() > 0
+                ) == memberCount
         );
 }

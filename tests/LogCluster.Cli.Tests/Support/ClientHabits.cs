@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text;
 using Confluent.Kafka;
+using LogCluster.Harness.Clients;
 
 namespace LogCluster.Cli.Tests.Support;
 
@@ -28,7 +29,15 @@ internal sealed class ClientHabits(string bootstrap, string topic)
             from line in lines
             let words = line.Split(' ')
             let headers = StockClient.HeadersOf(words[2..].Select(word => (word.Split('=')[0], word.Split('=')[1])))
-            select producer.ProduceAsync(topic, new() { Key = words[0], Value = words[1], Headers = headers })
+            select producer.ProduceAsync(
+                topic,
+                new()
+                {
+                    Key = words[0],
+                    Value = words[1],
+                    Headers = headers,
+                }
+            )
         );
     }
 
@@ -50,7 +59,8 @@ internal sealed class ClientHabits(string bootstrap, string topic)
                 consumer.Commit(offsets.Values);
                 printed.Enqueue(Committed);
             }
-            catch (KafkaException e) when (e.Error.Code is ErrorCode.Local_NoOffset or ErrorCode.RebalanceInProgress or ErrorCode.IllegalGeneration)
+            catch (KafkaException e)
+                when (e.Error.Code is ErrorCode.Local_NoOffset or ErrorCode.RebalanceInProgress or ErrorCode.IllegalGeneration)
             {
                 // It has read nothing yet, or the next poll ends the rebalance.
             }
@@ -60,11 +70,22 @@ internal sealed class ClientHabits(string bootstrap, string topic)
     public IAsyncDisposable StartWorker(string library, ConcurrentQueue<string> printed) =>
         library == Java
             ? Start(library, "worker", printed)
-            : new ShareWorker(StockClient.Reaching(bootstrap), topic, topic, job =>
-            {
-                printed.Enqueue(job.Value);
-                return job.Value switch { "poison" => Verdict.Reject, "busy" => Verdict.Release, _ => Verdict.Accept };
-            }, (_, _) => { });
+            : new ShareWorker(
+                StockClient.Reaching(bootstrap),
+                topic,
+                topic,
+                job =>
+                {
+                    printed.Enqueue(job.Value);
+                    return job.Value switch
+                    {
+                        "poison" => Verdict.Reject,
+                        "busy" => Verdict.Release,
+                        _ => Verdict.Accept,
+                    };
+                },
+                (_, _) => { }
+            );
 
     public Task ResetWithKafkaJsAsync(long offset)
     {

@@ -10,14 +10,26 @@ internal sealed class RunningMember : IAsyncDisposable
 
     /// <param name="settings">Each as NAME=VALUE.</param>
     public RunningMember(string bootstrap, string group, string topic, Action<Message<string, string>> handle, params string[] settings)
-        : this(bootstrap, group, topic, (_, read) =>
-        {
-            if (read is not null)
-                handle(read.Message);
-        }, settings) { }
+        : this(
+            bootstrap,
+            group,
+            topic,
+            (_, read) =>
+            {
+                if (read is not null)
+                    handle(read.Message);
+            },
+            settings
+        ) { }
 
     /// <param name="onPolled">Gets the result of each poll, which is null without a record.</param>
-    public RunningMember(string bootstrap, string group, string topic, Action<IConsumer<string, string>, ConsumeResult<string, string>?> onPolled, params string[] settings)
+    public RunningMember(
+        string bootstrap,
+        string group,
+        string topic,
+        Action<IConsumer<string, string>, ConsumeResult<string, string>?> onPolled,
+        params string[] settings
+    )
     {
         var config = new ConsumerConfig(
             settings.Select(setting => setting.Split('=')).ToDictionary(pair => pair[0], pair => pair[1], StringComparer.Ordinal)

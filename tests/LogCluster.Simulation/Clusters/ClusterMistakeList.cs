@@ -243,7 +243,7 @@ internal sealed class EarlyDeletion(int node)
     {
         var placed = _image.FindTopic(partition.TopicId)?.Partitions[partition.TopicPartition.Partition];
         if (placed?.Replicas.Contains(new NodeId(node)) == false)
-            partition.Log.TruncateTo(partition.Log.LogEndOffset / 2, nowMs: 0);
+            partition.Log.TruncateTo(partition.Log.LogEndOffset / 2, wallClockMs: 0);
     }
 }
 

@@ -28,12 +28,12 @@ public static class MistakenExchangeRules
 
     private sealed class DeliversEarly : ExchangeRules
     {
-        public override long HorizonMs(long nowMs, long readUpToMs) => Math.Min(nowMs, readUpToMs) + 100;
+        public override long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs) + 100;
     }
 
     private sealed class OvertakesCancellations : ExchangeRules
     {
-        public override long HorizonMs(long nowMs, long readUpToMs) => nowMs;
+        public override long HorizonMs(long wallClockMs, long readUpToMs) => wallClockMs;
     }
 
     private sealed class DeliversAbortedRecords : ExchangeRules

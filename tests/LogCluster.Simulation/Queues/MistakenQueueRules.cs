@@ -36,7 +36,7 @@ public static class MistakenQueueRules
 
     private sealed class LocksEndEarly : QueueRules
     {
-        public override long LockEndMs(long nowMs, int lockMs) => nowMs + (lockMs / 2);
+        public override long LockEndMs(long monotonicMs, int lockMs) => monotonicMs + (lockMs / 2);
     }
 
     private sealed class OneAttemptTooMany : QueueRules

@@ -47,7 +47,7 @@ internal static class CompactedCopy
                 settings,
                 new LogOpenOptions
                 {
-                    NowMs = nowMs,
+                    WallClockMs = nowMs,
                     RecoveryPoint = recoveryPoint,
                     CompactedOffset = compactedOffset,
                 }

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
+using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Storage;

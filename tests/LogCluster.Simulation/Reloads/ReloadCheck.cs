@@ -75,7 +75,7 @@ internal sealed class ReloadCheck : ILogDirectoryObserver
                 TopicConfigs = partitions
                     .DistinctBy(partition => partition.TopicPartition.Topic)
                     .ToDictionary(partition => partition.TopicPartition.Topic, partition => partition.Log.Config),
-                NowMs = NowMs,
+                WallClockMs = NowMs,
             },
             observer: this
         );
@@ -166,7 +166,7 @@ internal sealed class ReloadCheck : ILogDirectoryObserver
 
         var partition = new TopicPartition(LogDirectory.MetadataTopic, 0);
         var path = Path.Combine(dataDirectory, partition.ToString());
-        using var log = PartitionLog.Open(disk, path, partition, LogConfig.Default, new LogOpenOptions { NowMs = NowMs });
+        using var log = PartitionLog.Open(disk, path, partition, LogConfig.Default, new LogOpenOptions { WallClockMs = NowMs });
         if (log.LogEndOffset < live.NextOffset)
             throw _world.Fail($"{_machine.Name}: the metadata is at offset {live.NextOffset}, and at {log.LogEndOffset} when it is loaded");
         log.TruncateTo(live.NextOffset, NowMs);

@@ -18,7 +18,7 @@ public sealed class LogDirectorySetTests
         var set = LogDirectorySet.Open(
             _disk,
             ["/one", "/two", "/three"],
-            new LogDirectoryOptions { NowMs = TestBatch.StartMs },
+            new LogDirectoryOptions { WallClockMs = TestBatch.StartMs },
             new FailedDirectories(_failed)
         );
         foreach (

@@ -21,7 +21,7 @@ public sealed class LogDirectoryTests
     }
 
     private LogDirectory Open() =>
-        LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = TestLog.Small, NowMs = TestBatch.StartMs });
+        LogDirectory.Open(_disk, Root, new LogDirectoryOptions { Config = TestLog.Small, WallClockMs = TestBatch.StartMs });
 
     private static void Append(PartitionLog log) =>
         Assert.True(log.AppendAsLeader(TestBatch.Of(2), new LeaderEpoch(1), AppendOrigin.Client, 0).Succeeded);

@@ -90,7 +90,7 @@ public sealed class LogMoveCrashTests
                 {
                     Config = _config,
                     JournalBytesMax = 4_000,
-                    NowMs = _nowMs,
+                    WallClockMs = _nowMs,
                 }
             );
             foreach (var (index, directory) in _set.All.Index().Where(entry => entry.Item.Meta is null))

@@ -24,7 +24,7 @@ public sealed class LogMoveTests : IDisposable
         var set = LogDirectorySet.Open(
             disk ?? _disk,
             ["/one", "/two", "/three"],
-            new LogDirectoryOptions { Config = TestLog.Small, NowMs = 0 }
+            new LogDirectoryOptions { Config = TestLog.Small, WallClockMs = 0 }
         );
         foreach (var (index, directory) in set.All.Index().Where(entry => entry.Item.Meta is null))
             directory.Format(new MetaProperties("cluster", new NodeId(4), new Uuid((ulong)(1_000 + index))));

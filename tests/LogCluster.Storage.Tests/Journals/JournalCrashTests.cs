@@ -83,7 +83,7 @@ public sealed class JournalCrashTests
                 {
                     Config = Config,
                     JournalBytesMax = 4_000,
-                    NowMs = _nowMs,
+                    WallClockMs = _nowMs,
                 }
             );
             foreach (var tested in _logs)

@@ -312,7 +312,7 @@ public sealed class JournalTests
         test.Sync();
         test.Disk.Crash(SimulatedDiskCrash.ProcessKill);
 
-        var options = new LogOpenOptions { NowMs = TestBatch.StartMs };
+        var options = new LogOpenOptions { WallClockMs = TestBatch.StartMs };
         var other = PartitionLog.Open(test.Disk, log.Directory, log.Partition, JournaledDirectory.Config, options);
         other.TruncateTo(2, TestBatch.StartMs);
         Assert.True(other.AppendAsLeader(TestBatch.Of(), new LeaderEpoch(7), AppendOrigin.Client, TestBatch.StartMs).Succeeded);

@@ -45,7 +45,7 @@ internal sealed class JournaledDirectory
             {
                 Config = Config,
                 JournalBytesMax = _journalBytesMax,
-                NowMs = TestBatch.StartMs,
+                WallClockMs = TestBatch.StartMs,
                 Random = _marks,
             }
         );

@@ -58,7 +58,7 @@ internal sealed class CompactedLog
 
     public void Open()
     {
-        _directory = LogDirectory.Open(Disk, Root, new LogDirectoryOptions { Config = Config, NowMs = NowMs });
+        _directory = LogDirectory.Open(Disk, Root, new LogDirectoryOptions { Config = Config, WallClockMs = NowMs });
         Log = _directory.GetOrCreate(Partition, new Uuid(4711), Config, NowMs);
         _compaction = null;
         // The node leads again, and whatever it still has is committed.

@@ -103,7 +103,7 @@ internal sealed class DirectoryLife : IDisposable
             new LogDirectoryOptions
             {
                 Config = Config,
-                NowMs = NowMs,
+                WallClockMs = NowMs,
                 Random = _random,
             }
         );

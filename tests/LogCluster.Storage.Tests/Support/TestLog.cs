@@ -48,7 +48,7 @@ internal sealed class TestLog
                 WasCleanlyClosed = clean,
                 RecoveryPoint = recoveryPoint,
                 LogStartOffset = logStartOffset,
-                NowMs = NowMs,
+                WallClockMs = NowMs,
             }
         );
 

@@ -83,8 +83,8 @@ internal static class OffsetsUndoCommand
             var plan = await undo.PlanAsync(expectedTimeMs: null, context.Cancellation);
             if (context.Get(execute) && !context.Get(evenIfMoved) && plan.Offsets.Warnings.Contains(new PlanWarning.MovedSinceChange()))
                 throw new LogctlException(
-                    $"The group has moved since its last known reset, of {TimeText.ToIso(plan.Change.TimeMs)}, so that may not be the one you mean. "
-                        + "See: logctl offsets history. To take it back all the same, add --even-if-moved."
+                    $"The group has moved since its last known reset, of {TimeText.ToIso(plan.Change.TimeMs)}, so that may not be "
+                        + "the one you mean. See: logctl offsets history. To take it back all the same, add --even-if-moved."
                 );
             if (context.Get(execute))
                 await undo.ApplyAsync(plan);

@@ -76,8 +76,8 @@ internal static class ClusterForgetCommand
         if (broker is { IsFenced: false } or { Responds: true })
             return true;
         var replicas = (await admin.Cluster.DescribeQuorumAsync()).Replicas.Select(replica => replica.Replica).ToList();
-        var nowMs = replicas.Max(replica => replica.LastFetchTimestamp);
-        return replicas.Exists(replica => replica.ReplicaId == node && nowMs - replica.LastFetchTimestamp < SilenceMsMin);
+        var wallClockMs = replicas.Max(replica => replica.LastFetchTimestamp);
+        return replicas.Exists(replica => replica.ReplicaId == node && wallClockMs - replica.LastFetchTimestamp < SilenceMsMin);
     }
 
     private static async Task CheckReplicasAsync(AdminClient admin, IReadOnlySet<int> nodes)

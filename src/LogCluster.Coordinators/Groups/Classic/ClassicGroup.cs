@@ -172,12 +172,12 @@ internal sealed class ClassicGroup(string id) : Group(id)
             LeaderId = replacement.Id;
     }
 
-    public void MoveTo(ClassicGroupState state, long nowMs)
+    public void MoveTo(ClassicGroupState state, long wallClockMs)
     {
         Invariant.Check(CanMoveTo(state));
         PreviousState = State;
         State = state;
-        StateTimestampMs = nowMs;
+        StateTimestampMs = wallClockMs;
     }
 
     private bool CanMoveTo(ClassicGroupState state) => Array.Find(Transitions, transition => transition.To == state).From.Contains(State);
@@ -299,7 +299,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
     public override void Resume(GroupDecisionBuilder decision) => Sessions.Resume(this, decision);
 
     /// <summary>Deletes the group. No member may have a pending request.</summary>
-    public override void Delete(long nowMs)
+    public override void Delete(long wallClockMs)
     {
         foreach (var pending in _pendingMembers.Keys.ToList())
             RemovePendingMember(pending);
@@ -307,7 +307,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
             Remove(member);
         JoinTimer?.Cancel();
         SyncTimer?.Cancel();
-        MoveTo(ClassicGroupState.Dead, nowMs);
+        MoveTo(ClassicGroupState.Dead, wallClockMs);
     }
 }
 

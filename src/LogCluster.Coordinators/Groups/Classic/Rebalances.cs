@@ -29,7 +29,7 @@ internal static class Rebalances
             Syncs.Interrupt(group, ErrorCode.RebalanceInProgress, decision);
         Syncs.StopWaitingForSyncs(group);
         var isInitial = group.State == ClassicGroupState.Empty;
-        group.MoveTo(ClassicGroupState.PreparingRebalance, decision.NowMs);
+        group.MoveTo(ClassicGroupState.PreparingRebalance, decision.WallClockMs);
         if (isInitial)
         {
             var delayMs = decision.Settings.InitialRebalanceDelayMs;
@@ -148,7 +148,7 @@ internal static class Rebalances
         group.Generation = decision.Rules.NextGeneration(group.Generation);
         group.Protocol = null;
         group.LeaderId = null;
-        decision.Write(GroupRecords.Group(group, decision.NowMs, _ => default));
+        decision.Write(GroupRecords.Group(group, decision.WallClockMs, _ => default));
         Report(group, decision);
     }
 
@@ -161,7 +161,7 @@ internal static class Rebalances
         group.Generation = decision.Rules.NextGeneration(group.Generation);
         group.Protocol = ProtocolSelection.Select(group.Members);
         group.SubscribedTopics = GroupSubscriptions.TopicsOf(group);
-        group.MoveTo(ClassicGroupState.CompletingRebalance, decision.NowMs);
+        group.MoveTo(ClassicGroupState.CompletingRebalance, decision.WallClockMs);
         foreach (var member in group.Members)
         {
             PendingRequests.ReplyToJoin(member, JoinReplies.Accepted(group, member.Id), decision);

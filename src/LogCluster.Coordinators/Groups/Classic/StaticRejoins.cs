@@ -49,7 +49,7 @@ internal static class StaticRejoins
         GroupDecisionBuilder decision
     )
     {
-        decision.Write(GroupRecords.Group(group, decision.NowMs, other => other.Assignment));
+        decision.Write(GroupRecords.Group(group, decision.WallClockMs, other => other.Assignment));
         var reply = JoinReplies.Accepted(group, member.Id, skipAssignment: group.IsLeader(member.Id));
         if (!join.SupportsSkippingAssignment)
         {

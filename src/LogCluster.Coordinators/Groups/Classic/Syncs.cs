@@ -56,7 +56,7 @@ internal static class Syncs
             sync = Holds.Apply(group, sync, decision);
         // Writes before it defers the reply: if the record is too large, the command fails and no member waits.
         if (group.IsLeader(member.Id))
-            decision.Write(GroupRecords.Group(group, decision.NowMs, other => sync.Assignments.GetValueOrDefault(other.Id)));
+            decision.Write(GroupRecords.Group(group, decision.WallClockMs, other => sync.Assignments.GetValueOrDefault(other.Id)));
         var waiting = member.PendingSync = new DeferredReply<SyncGroupResponse>();
         if (group.IsLeader(member.Id))
         {

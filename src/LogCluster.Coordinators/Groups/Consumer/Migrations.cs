@@ -117,7 +117,7 @@ internal static class Migrations
         foreach (var member in group.Members)
             draft.Add(Downgraded(member, decision.Image));
         draft.Protocol = ProtocolSelection.Select(draft.Members);
-        decision.Apply([.. group.Tombstones(), GroupRecords.Group(draft, decision.NowMs, member => member.Assignment)]);
+        decision.Apply([.. group.Tombstones(), GroupRecords.Group(draft, decision.WallClockMs, member => member.Assignment)]);
 
         var classic = (ClassicGroup)decision.Table.Find(group.Id)!.Group!;
         classic.Resume(decision);

@@ -72,7 +72,7 @@ internal sealed class RegexResolver
                         {
                             Topics = [.. result.Topics],
                             Version = image.NextOffset - 1,
-                            Timestamp = later.NowMs,
+                            Timestamp = later.WallClockMs,
                         }
                     )
                 );

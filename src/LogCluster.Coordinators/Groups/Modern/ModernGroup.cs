@@ -48,7 +48,7 @@ internal abstract class ModernGroup(string id) : Group(id)
     public override long? RetentionStartMs(CommittedOffset offset) =>
         IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
 
-    public override void Delete(long nowMs) => Activity.End();
+    public override void Delete(long wallClockMs) => Activity.End();
 
     /// <summary>
     /// Changes when one of the topics is created, deleted or given more partitions, and with a hold. Kafka has another function, so a group

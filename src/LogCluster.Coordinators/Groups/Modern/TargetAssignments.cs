@@ -98,13 +98,16 @@ internal static class TargetAssignments
                 )
                     decision.Write(group.Records.Target(member.Id, target));
             }
-            decision.Apply(group.Records.TargetEpoch(epoch, decision.NowMs));
+            decision.Apply(group.Records.TargetEpoch(epoch, decision.WallClockMs));
         }
     }
 
     /// <summary>A timestamp in the future comes from another clock, and must not hold up the group.</summary>
     private static long RemainingIntervalMs(ModernGroup group, GroupDecisionBuilder decision) =>
-        group.AssignedAtMs > decision.NowMs
+        group.AssignedAtMs > decision.WallClockMs
             ? 0
-            : Math.Max(0, group.AssignedAtMs + decision.ConfigOf(group.Id).Int($"{group.Type}.assignment.interval.ms") - decision.NowMs);
+            : Math.Max(
+                0,
+                group.AssignedAtMs + decision.ConfigOf(group.Id).Int($"{group.Type}.assignment.interval.ms") - decision.WallClockMs
+            );
 }

@@ -46,8 +46,8 @@ internal sealed record CommittedOffset(
     public bool BelongsToOtherTopic(Uuid topicId) => !TopicId.IsZero && !topicId.IsZero && TopicId != topicId;
 
     /// <summary>True when the retention time has passed (KIP-211). <paramref name="sinceMs"/> is when it started.</summary>
-    public bool IsExpired(long nowMs, long sinceMs, long retentionMs) =>
-        ExpireTimestampMs is { } expireMs ? nowMs >= expireMs : nowMs - sinceMs >= retentionMs;
+    public bool IsExpired(long wallClockMs, long sinceMs, long retentionMs) =>
+        ExpireTimestampMs is { } expireMs ? wallClockMs >= expireMs : wallClockMs - sinceMs >= retentionMs;
 }
 
 /// <summary>The committed offsets of one group, by topic and partition.</summary>

@@ -98,13 +98,13 @@ internal static class OffsetCommits
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
             return ErrorCode.OffsetMetadataTooLarge;
         // A retention without an end would overflow to a time in the past.
-        var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.NowMs);
-        long? expireMs = retentionMs == NoRetention ? null : decision.NowMs + retentionMs;
+        var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.WallClockMs);
+        long? expireMs = retentionMs == NoRetention ? null : decision.WallClockMs + retentionMs;
         var offset = new CommittedOffset(
             partition.CommittedOffset,
             new LeaderEpoch(partition.CommittedLeaderEpoch),
             metadata,
-            decision.NowMs,
+            decision.WallClockMs,
             expireMs,
             topic.TopicId
         )

@@ -34,6 +34,6 @@ internal static class OffsetExpiry
         if (!decision.Rules.MayExpire(group.IsSubscribed(topic)))
             return false;
         return group.RetentionStartMs(offset) is { } sinceMs
-            && offset.IsExpired(decision.NowMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
+            && offset.IsExpired(decision.WallClockMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
     }
 }

@@ -52,7 +52,7 @@ internal sealed class ResetHistory
         var key = KeyOf(groupId, serials.LastOrDefault() + 1);
         var change = new OffsetChangeValue
         {
-            Timestamp = decision.NowMs,
+            Timestamp = decision.WallClockMs,
             Caller = $"{requester}",
             IsQueue = isQueue,
             Moves = moved,
@@ -72,7 +72,7 @@ internal sealed class ResetHistory
     {
         foreach (
             var (serial, _) in ChangesOf(groupId)
-                .Where(change => decision.NowMs - change.Value.Timestamp >= decision.Settings.OffsetsRetentionMs)
+                .Where(change => decision.WallClockMs - change.Value.Timestamp >= decision.Settings.OffsetsRetentionMs)
         )
             decision.Write(GroupRecords.Of(KeyOf(groupId, serial), null));
     }

@@ -67,7 +67,7 @@ internal static class TransactionalCommits
             partition.CommittedOffset,
             new LeaderEpoch(partition.CommittedLeaderEpoch),
             metadata,
-            decision.NowMs,
+            decision.WallClockMs,
             null,
             topicIdOf(topic)
         );

@@ -112,7 +112,7 @@ internal sealed class LogLoader
         foreach (var segment in segments)
             Remove(segment);
         segments.Clear();
-        segments.Add(LogSegment.Create(_disk, _directory, logStartOffset, _config.Indexes, _options.NowMs));
+        segments.Add(LogSegment.Create(_disk, _directory, logStartOffset, _config.Indexes, _options.WallClockMs));
         _snapshots.DeleteAll();
         _epochs.Clear();
         _producersOffset = -1;
@@ -154,7 +154,7 @@ internal sealed class LogLoader
             return;
         var isStartCompacted = _options.CompactedOffset > Math.Max(_options.LogStartOffset, segments[0].BaseOffset);
         _producersOffset = -1;
-        ProducerReplay.Rebuild(_producers, _snapshots, segments, endOffset, isStartCompacted, _options.NowMs);
+        ProducerReplay.Rebuild(_producers, _snapshots, segments, endOffset, isStartCompacted, _options.WallClockMs);
         _producersOffset = endOffset;
     }
 
@@ -266,7 +266,7 @@ internal sealed class LogLoader
             // Any damaged batch may have been a marker, because the damage can be in its flags. A scan that may truncate stops before it.
             hasDamagedBatch |= !mayTruncate && !reader.IsCrcValid;
             segment.AddToIndexes(reader.Header);
-            ProducerReplay.Apply(_producers, segment, reader, _options.NowMs);
+            ProducerReplay.Apply(_producers, segment, reader, _options.WallClockMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
         var endOffset = scan.EndOffset;
@@ -454,7 +454,7 @@ public readonly record struct LogOpenOptions
     public bool IsOnlyCopy { get; init; }
 
     /// <summary>Wall clock, for the expiry of idle producers.</summary>
-    public long NowMs { get; init; }
+    public long WallClockMs { get; init; }
 }
 
 /// <summary>What opening a log repaired. All zero after a clean stop.</summary>

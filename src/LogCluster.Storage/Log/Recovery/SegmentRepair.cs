@@ -17,10 +17,17 @@ public sealed class SegmentRepair : IDisposable
     private readonly HashSet<long> _aborts = [];
     private uint _checksum;
 
-    private SegmentRepair(PartitionLog log, LogSegment damaged, long endOffset, long nowMs)
+    private SegmentRepair(PartitionLog log, LogSegment damaged, long endOffset, long wallClockMs)
     {
         (_log, _damaged, NextOffset, EndOffset) = (log, damaged, damaged.BaseOffset, endOffset);
-        _copy = LogSegment.Create(log.Disk, log.Directory, damaged.BaseOffset, log.Config.Indexes, nowMs, SegmentFile.CleanedAt(nowMs));
+        _copy = LogSegment.Create(
+            log.Disk,
+            log.Directory,
+            damaged.BaseOffset,
+            log.Config.Indexes,
+            wallClockMs,
+            SegmentFile.CleanedAt(wallClockMs)
+        );
     }
 
     /// <summary>The offset of the next batch to append.</summary>
@@ -33,18 +40,18 @@ public sealed class SegmentRepair : IDisposable
     /// Begins to repair the segment with this offset. Null for a log that was compacted: its replicas have different batches, so it has to
     /// be copied as a whole. Throws <see cref="IOException"/>.
     /// </summary>
-    public static SegmentRepair? Begin(PartitionLog log, long offset, long nowMs)
+    public static SegmentRepair? Begin(PartitionLog log, long offset, long wallClockMs)
     {
         if (log.Config.Compacts || log.CompactedOffset is not null)
             return null;
         // The active segment cannot be replaced.
         if (log.View.IndexOf(offset) == log.SegmentCount - 1)
-            log.Roll(nowMs);
+            log.Roll(wallClockMs);
         var view = log.View;
         var index = view.IndexOf(offset);
         return index < 0 || index == view.Segments.Length - 1
             ? null
-            : new SegmentRepair(log, view.Segments[index], view.EndOffsetOf(index), nowMs);
+            : new SegmentRepair(log, view.Segments[index], view.EndOffsetOf(index), wallClockMs);
     }
 
     /// <summary>

@@ -35,11 +35,11 @@ public sealed class LogRetention
     /// Deletes segments by retention and log start offset, but never beyond the high watermark; returns how many. Their files stay under
     /// another name until <see cref="PurgeDeleted"/>.
     /// </summary>
-    public int DeleteOldSegments(long highWatermark, long nowMs)
+    public int DeleteOldSegments(long highWatermark, long wallClockMs)
     {
         for (var deleted = 0; ; )
         {
-            var count = DeleteSomeOldSegments(highWatermark, nowMs);
+            var count = DeleteSomeOldSegments(highWatermark, wallClockMs);
             deleted += count;
             if (count < RetentionPolicy.SegmentsPerStepMax)
                 return deleted;
@@ -47,25 +47,33 @@ public sealed class LogRetention
     }
 
     /// <summary>Where the log would start after one step of retention by time and size, for an owner that decides itself.</summary>
-    public long FirstRetainedOffset(long highWatermark, long nowMs)
+    public long FirstRetainedOffset(long highWatermark, long wallClockMs)
     {
         lock (_log.Sync)
         {
             _log.CheckUsable();
-            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config with { DeletesByRetention = true }, highWatermark, nowMs);
+            var count = RetentionPolicy.CountDeletable(
+                _log.View,
+                _log.Config with
+                {
+                    DeletesByRetention = true,
+                },
+                highWatermark,
+                wallClockMs
+            );
             return count == 0 ? _log.View.LogStartOffset : _log.View.EndOffsetOf(count - 1);
         }
     }
 
-    private int DeleteSomeOldSegments(long highWatermark, long nowMs)
+    private int DeleteSomeOldSegments(long highWatermark, long wallClockMs)
     {
         lock (_log.Sync)
         {
             _log.CheckUsable();
-            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, nowMs);
+            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
             if (count == _log.View.Segments.Length)
             {
-                var hasRolled = TryRoll(nowMs);
+                var hasRolled = TryRoll(wallClockMs);
                 if (!hasRolled)
                     count--;
             }
@@ -88,11 +96,11 @@ public sealed class LogRetention
     }
 
     /// <summary>Rolls before the active segment is deleted. False on a full disk without room for even the smallest file.</summary>
-    private bool TryRoll(long nowMs)
+    private bool TryRoll(long wallClockMs)
     {
         try
         {
-            _log.RollAt(_log.View.LogEndOffset, nowMs, keepsActive: false);
+            _log.RollAt(_log.View.LogEndOffset, wallClockMs, keepsActive: false);
             return true;
         }
         catch (IOException fault) when (DiskFull.Is(fault))

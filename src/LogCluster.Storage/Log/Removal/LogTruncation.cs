@@ -16,15 +16,15 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     /// Durably removes all records from the offset on, and returns the new log end offset. It may be lower than asked for, as a batch that
     /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there.
     /// </summary>
-    public long TruncateTo(long offset, long nowMs)
+    public long TruncateTo(long offset, long wallClockMs)
     {
         Invariant.Check(offset >= 0);
         Truncate(() =>
         {
             if (offset < log.View.BaseOffset)
-                StartAt(offset, nowMs);
+                StartAt(offset, wallClockMs);
             else if (offset < log.View.LogEndOffset)
-                EndNear(offset, nowMs);
+                EndNear(offset, wallClockMs);
             else
                 log.Files.Epochs.TruncateFromEnd(log.View.LogEndOffset); // The epoch of a leader that appended nothing.
         });
@@ -34,10 +34,10 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     /// <summary>
     /// Removes all records and starts the log at the offset, as a follower does when its leader's log starts above its own end.
     /// </summary>
-    public void TruncateFullyAndStartAt(long offset, long nowMs)
+    public void TruncateFullyAndStartAt(long offset, long wallClockMs)
     {
         Invariant.Check(offset >= 0);
-        Truncate(() => StartAt(offset, nowMs));
+        Truncate(() => StartAt(offset, wallClockMs));
     }
 
     private void Truncate(Action change)
@@ -56,26 +56,26 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
             CheckpointStale?.Invoke();
     }
 
-    private void StartAt(long offset, long nowMs)
+    private void StartAt(long offset, long wallClockMs)
     {
         journal.Tail?.Truncate(0);
         log.Files.Segments.Delete(log.View.Segments, log.Config);
         log.Files.Snapshots.DeleteAll();
         log.Files.Epochs.Clear();
-        var segment = LogSegment.Create(log.Files.Disk, log.Files.Directory, offset, log.Config.Indexes, nowMs);
+        var segment = LogSegment.Create(log.Files.Disk, log.Files.Directory, offset, log.Config.Indexes, wallClockMs);
         log.Files.Disk.FlushDirectory(log.Files.Directory);
-        OnTruncated([segment], offset, offset, nowMs);
+        OnTruncated([segment], offset, offset, wallClockMs);
     }
 
-    private void EndNear(long offset, long nowMs)
+    private void EndNear(long offset, long wallClockMs)
     {
         journal.Tail?.Truncate(offset);
         var (segments, endOffset) = log.Files.Segments.Truncate(log.View, offset, log.Config);
         Invariant.Check(endOffset <= offset);
-        OnTruncated(segments, Math.Min(log.View.LogStartOffset, endOffset), endOffset, nowMs);
+        OnTruncated(segments, Math.Min(log.View.LogStartOffset, endOffset), endOffset, wallClockMs);
     }
 
-    private void OnTruncated(LogSegment[] segments, long logStartOffset, long logEndOffset, long nowMs)
+    private void OnTruncated(LogSegment[] segments, long logStartOffset, long logEndOffset, long wallClockMs)
     {
         log.Files.Unflushed.OnTruncated(logEndOffset);
         if (log.CompactedOffset > logEndOffset)
@@ -88,7 +88,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
             [.. segments],
             logEndOffset,
             log.CompactedOffset > logStartOffset,
-            nowMs
+            wallClockMs
         );
         log.Publish(segments, logStartOffset, logEndOffset, -1, 0);
     }

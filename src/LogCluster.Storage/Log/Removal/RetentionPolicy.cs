@@ -15,12 +15,13 @@ internal static class RetentionPolicy
     /// How many of the oldest segments one step can delete, but none that reaches above the high watermark. If even the last batch is old
     /// enough, or below the log start offset, the active segment counts too; the log must then roll first.
     /// </summary>
-    public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long nowMs)
+    public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long wallClockMs)
     {
         var count = 0;
         if (config.DeletesByRetention && config.RetentionMs >= 0)
             count = CountWhile(view, 0, highWatermark, index =>
-                nowMs - view.NewestMsOf(index) > config.RetentionMs && nowMs - ConfirmedLastUseMs(view, index) > config.RetentionMs
+                wallClockMs - view.NewestMsOf(index) > config.RetentionMs
+                && wallClockMs - ConfirmedLastUseMs(view, index) > config.RetentionMs
             );
         if (config.DeletesByRetention && config.RetentionBytes >= 0)
         {

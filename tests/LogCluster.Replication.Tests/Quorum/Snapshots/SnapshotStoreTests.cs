@@ -153,6 +153,6 @@ public sealed class SnapshotStoreTests
     {
         var options = new SnapshotOptions { RetentionBytes = bytes, RetentionMs = ms };
         var snapshots = Enumerable.Range(1, count).Select(at => new SnapshotInfo(Id(at), 100, at * 1_000, null)).ToList();
-        Assert.Equal(goes, options.MustDeleteOldest(snapshots, logBytes, nowMs: 1_600));
+        Assert.Equal(goes, options.MustDeleteOldest(snapshots, logBytes, wallClockMs: 1_600));
     }
 }
