@@ -26,7 +26,7 @@ public sealed class OffsetUndo(AdminClient admin, string group)
         return new(change, plan with { Warnings = [new PlanWarning.ChangeUndone(change), .. moved, .. plan.Warnings] });
     }
 
-    /// <summary>Restores the former offsets with their metadata, and deletes those that did not exist.</summary>
+    /// <summary>Restores the former offsets with their metadata and leader epochs, and deletes those that did not exist.</summary>
     public async Task ApplyAsync(UndoPlan plan)
     {
         await plan.Offsets.RequireApplicableAsync(admin);
@@ -37,7 +37,7 @@ public sealed class OffsetUndo(AdminClient admin, string group)
             group,
             byExistence[true]
                 .DistinctBy(move => move.Partition)
-                .ToDictionary(move => move.Partition, move => new GroupOffset(move.From!.Value, -1, move.Metadata)),
+                .ToDictionary(move => move.Partition, move => new GroupOffset(move.From!.Value, move.LeaderEpoch, move.Metadata)),
             plan.Change.IsQueue
         );
     }

@@ -138,16 +138,24 @@ public sealed record OffsetChange(long TimeMs, ChangeKind Kind, string? Caller, 
                 move.From < 0 ? null : move.From,
                 move.To < 0 ? null : move.To,
                 move.Metadata,
-                move.TopicId
+                move.TopicId,
+                move.LeaderEpoch
             )),
             noted.IsQueue
         );
 }
 
 /// <summary>
-/// The move in one partition. Null stands for no offset, or an unknown one. Metadata and topic id are the former offset's.
+/// The move in one partition. Null stands for no offset, or an unknown one. Metadata, topic id and epoch are the former offset's.
 /// </summary>
-public sealed record OffsetMove(TopicPartition Partition, long? From, long? To, string Metadata = "", Uuid TopicId = default)
+public sealed record OffsetMove(
+    TopicPartition Partition,
+    long? From,
+    long? To,
+    string Metadata = "",
+    Uuid TopicId = default,
+    int LeaderEpoch = -1
+)
 {
     internal static OffsetMove Between(IReadOnlyDictionary<TopicPartition, GroupOffset> committed, TopicPartition id, long? to) =>
         new(id, committed.TryGetValue(id, out var known) ? known.Offset : null, to);

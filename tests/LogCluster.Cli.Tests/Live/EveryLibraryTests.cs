@@ -65,6 +65,20 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
     }
 
     [Fact]
+    public async Task An_undo_restores_the_leader_epoch_by_which_a_consumer_notices_a_truncation()
+    {
+        await Logctl.LinesAsync("topics create epochs");
+        await Logctl.LinesAsync("produce epochs", "a");
+        using var consumer = new ConsumerBuilder<Ignore, Ignore>(
+            new ConsumerConfig { BootstrapServers = live.Broker.Bootstrap, GroupId = "epochs" }
+        ).Build();
+        consumer.Commit([new TopicPartitionOffset("epochs", 0, 1, leaderEpoch: 0)]);
+        await Logctl.LinesAsync("offsets reset epochs --all-topics --to 0 --execute");
+        await Logctl.LinesAsync("offsets undo epochs --execute");
+        Assert.Equal(0, consumer.Committed([new("epochs", 0)], Wait.Patience)[0].LeaderEpoch);
+    }
+
+    [Fact]
     public async Task Logctl_begins_a_queue_where_its_workers_would()
     {
         await Logctl.LinesAsync("topics create recent");
@@ -162,7 +176,9 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
             ).Build()
         )
             await Task.WhenAll(
-                jobs.Select((job, number) => producer.ProduceAsync(new TopicPartition(name, number % 2), new() { Value = job }))
+                jobs.Select(
+                    (job, number) => producer.ProduceAsync(new Confluent.Kafka.TopicPartition(name, number % 2), new() { Value = job })
+                )
             );
         await Logctl.LinesAsync($"produce {name}", "poison\nbusy");
         var habits = new ClientHabits(live.Broker.Bootstrap, name);

@@ -2,6 +2,8 @@ using System.Collections.Concurrent;
 using System.Text;
 using Confluent.Kafka;
 using LogCluster.Harness.Clients;
+using ErrorCode = Confluent.Kafka.ErrorCode;
+using TopicPartition = Confluent.Kafka.TopicPartition;
 
 namespace LogCluster.Cli.Tests.Support;
 

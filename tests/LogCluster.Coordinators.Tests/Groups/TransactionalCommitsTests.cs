@@ -7,6 +7,7 @@ using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication;
 using static LogCluster.Coordinators.Tests.Groups.GroupFixture;
+using static LogCluster.Coordinators.Tests.Replies;
 
 namespace LogCluster.Coordinators.Tests.Groups;
 
@@ -184,7 +185,8 @@ public sealed class TransactionalCommitsTests
         Assert.Equal(ErrorCode.None, _groups.Commit(80));
         var (released, held) = (_groups.Image, ImmutableSortedDictionary<string, string>.Empty.Add("consumption.held", "true"));
         _groups.Image = released with { Configs = released.Configs.Add(new(ConfigResource.GroupType, GroupName), held) };
-        var member = _groups.JoinAlone();
+        var member = Result(_groups.BeginJoinNew());
+        Result(_groups.BeginSync(member));
         Assert.Equal(ErrorCode.None, _groups.Commit(0));
         Assert.Equal(ErrorCode.IllegalGeneration, Commit(80, member));
 

@@ -138,7 +138,7 @@ internal static class OffsetsDeleteCommand
                 await deletion.ApplyAsync(plan);
             using (var rows = context.Rows("group", "topic", "partition", "offset", "action"))
             {
-                foreach (var (id, offset, _, _, _) in plan.Moves)
+                foreach (var (id, offset, _, _, _, _) in plan.Moves)
                     rows.Write(plan.Group, id.Topic, id.Partition, offset, ExecuteOption.Action(context, execute, "delete"));
             }
 

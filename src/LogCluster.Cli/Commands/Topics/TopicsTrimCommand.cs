@@ -44,7 +44,7 @@ internal static class TopicsTrimCommand
             var result = context.Get(execute) ? await trim.ApplyAsync(plan) : null;
             using (var rows = context.Rows("topic", "partition", "logStartOffset", "newStartOffset", "records", "action"))
             {
-                foreach (var (id, start, target, _, _) in plan.Partitions)
+                foreach (var (id, start, target, _, _, _) in plan.Partitions)
                 {
                     var action = result?.Failed.GetValueOrDefault(id) ?? ExecuteOption.Action(context, execute, "delete");
                     rows.Write(id.Topic, id.Partition, start, target, target - start, target == start ? "nothing to delete" : action);

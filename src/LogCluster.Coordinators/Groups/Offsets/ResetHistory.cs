@@ -41,6 +41,7 @@ internal sealed class ResetHistory
             From = from?.Offset ?? -1,
             To = to,
             Metadata = from?.Metadata ?? "",
+            LeaderEpoch = from?.LeaderEpoch.Value ?? -1,
         };
 
     /// <summary>Writes nothing if no offset moves, or without a requester.</summary>
@@ -58,7 +59,7 @@ internal sealed class ResetHistory
             Moves = moved,
         };
         if (!Fits())
-            moved.ForEach(move => move.Metadata = "");
+            moved.ForEach(move => (move.Metadata, move.LeaderEpoch) = ("", -1));
         if (!Fits())
             moved.Clear();
         decision.Write(GroupRecords.Of(key, change));
