@@ -43,6 +43,20 @@ public sealed class GapTests
         Assert.Equal((ErrorCode.CorruptMessage, 2), Read(_test.Open(), 1));
     }
 
+    [Fact]
+    public void The_loss_of_an_older_programs_segment_is_damage_once_the_log_was_scrubbed()
+    {
+        AppendSegments(3);
+        _test.Log.Close();
+        _test.Disk.DeleteFile($"{TestLog.Directory}/gapless-range");
+        var log = _test.Open();
+        Assert.Equal(2, LogScrub.Run(log, _ => Assert.Fail("The log is sound.")).Count());
+        log.Close();
+        _test.Disk.DeleteFile(SegmentAt(1));
+
+        Assert.Equal((ErrorCode.CorruptMessage, 2), Read(_test.Open(), 1));
+    }
+
     private void AppendSegments(int count)
     {
         for (var i = 0; i < count; i++)

@@ -1,11 +1,11 @@
 {{- /* What would end badly stops here, with a sentence that says what to do instead. There is nothing to install in this file. */}}
 {{- $name := include "logcluster.name" . }}
-{{- /* A shortened name may be that of another release. A cluster that exists keeps it, because its volumes have that name. */}}
-{{- $whole := ternary .Release.Name (printf "%s-%s" .Release.Name (kebabcase .Chart.Name)) .Chart.IsRoot | replace "." "-" }}
+{{- /* A name that is shortened, or loses its dots, may be that of another release. A cluster that exists keeps it, because its volumes have that name. */}}
+{{- $whole := ternary .Release.Name (printf "%s-%s" .Release.Name (kebabcase .Chart.Name)) .Chart.IsRoot }}
 {{- if not (or (eq $name $whole) .Values.fullnameOverride .Values.allowShortenedName) }}
 {{- $seesCluster := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
 {{- if or .Release.IsInstall (and $seesCluster (not (lookup "v1" "ConfigMap" .Release.Namespace $name))) }}
-{{- fail (printf "The name %s would be shortened to %s, so another release could get the same nodes and volumes. Set fullnameOverride to a name of its own. If this cluster or its volumes already exist, set allowShortenedName=true instead." $whole $name) }}
+{{- fail (printf "The name %s would become %s, so another release could get the same nodes and volumes. Set fullnameOverride to a name of its own. If this cluster or its volumes already exist, set allowShortenedName=true instead." $whole $name) }}
 {{- end }}
 {{- end }}
 

@@ -105,8 +105,7 @@ public sealed partial class LogMaintenance : IDisposable
                 while (!TryCatchUp())
                     await Task.Yield();
                 Try("deletion of directories", () => _directories.PurgeDeleted(MonotonicMs));
-                foreach (var directory in _directories.Online.Where(directory => !directory.HasFreeSpace).ToList())
-                    Free(directory);
+                FindFull().ForEach(Free);
                 Try("recovery points", () => _recoveryPoints.WriteIfDue(MonotonicMs));
                 Try("high watermarks", () => _highWatermarks.WriteIfDue(MonotonicMs));
                 await Task.Delay(TurnInterval, _time, _stop.Token);
@@ -126,9 +125,15 @@ public sealed partial class LogMaintenance : IDisposable
         {
             foreach (var partition in _partitions.All.Where(partition => partition.Log.Config.Compacts && !partition.IsOffline))
                 Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(MonotonicMs));
+            // A volume that comes too late is mounted in just these first seconds.
+            FindFull();
             await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
         }
     }
+
+    /// <summary>Asks each disk for its space, which also fails a directory that is no longer the one that the node locked.</summary>
+    private List<LogDirectory> FindFull() =>
+        [.. _directories.Online.Where(directory => !directory.HasFreeSpace && directory.Fault is null)];
 
     /// <summary>A changed partition is due at once.</summary>
     private void Schedule(Partition partition, long monotonicMs)

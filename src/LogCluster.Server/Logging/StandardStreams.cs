@@ -18,6 +18,8 @@ internal sealed partial class StandardStreams : IDisposable
     private const int ReadWrite = 2;
     private const int Interrupted = 4;
     private const int WouldBlock = 11;
+    private const int FileTooLargeSignal = 25;
+    private const nint Ignore = 1;
     private const int RetryMs = 20;
 
     private readonly OutputQueue _output = QueueOf(OutputDescriptor);
@@ -26,6 +28,8 @@ internal sealed partial class StandardStreams : IDisposable
     public StandardStreams()
     {
         OccupyClosedDescriptors();
+        // SIGXFSZ would end the process when its output has reached the limit of a file's size. The write now fails instead.
+        _ = SetSignalAction(FileTooLargeSignal, Ignore);
         Console.SetOut(_output);
         Console.SetError(_errors);
     }
@@ -84,6 +88,9 @@ internal sealed partial class StandardStreams : IDisposable
 
     [LibraryImport("libc", EntryPoint = "write", SetLastError = true)]
     private static partial nint Write(int descriptor, ReadOnlySpan<byte> bytes, nint length);
+
+    [LibraryImport("libc", EntryPoint = "signal")]
+    private static partial nint SetSignalAction(int signal, nint action);
 
     [LibraryImport("libc", EntryPoint = "fcntl")]
     private static partial int Control(int descriptor, int command);

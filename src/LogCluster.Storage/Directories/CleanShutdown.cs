@@ -58,7 +58,8 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
         var present = all.FindAll(log => logs.Disk.DirectoryExists(log.Directory));
         CloseAll(logs.Disk, present.FindAll(log => !log.IsFailed));
         logs.Checkpoints.Write();
-        if (all.Exists(log => log.IsFailed))
+        // A log that could not be opened after a crash still needs its recovery.
+        if (all.Exists(log => log.IsFailed) || (PreviousBrokerEpoch is null && logs.UnopenedPartitions().Count > 0))
             return;
         journal.Delete();
         // With an epoch, the marker tells the controller that this broker still has all of its records.

@@ -16,7 +16,7 @@ internal sealed class DirectoryLogs
     public DirectoryLogs(WatchedDisk disk, string path, Random random, bool wasCleanlyClosed, ILogDirectoryObserver? observer)
     {
         (Disk, Path, _random, _wasCleanlyClosed, _observer) = (disk, path, random, wasCleanlyClosed, observer);
-        Checkpoints = new LogCheckpoints(disk, path, OfPartitions);
+        Checkpoints = new LogCheckpoints(disk, path, OfPartitions, UnopenedPartitions);
         Removed = new RemovedLogs(disk, path, random);
     }
 
@@ -49,6 +49,12 @@ internal sealed class DirectoryLogs
     {
         lock (Sync)
             return [.. Current.Values, .. Futures.Values];
+    }
+
+    public HashSet<TopicPartition> UnopenedPartitions()
+    {
+        lock (Sync)
+            return [.. Unopened.Keys];
     }
 
     public List<PartitionLog> All() => Metadata is null ? OfPartitions() : [.. OfPartitions(), Metadata];

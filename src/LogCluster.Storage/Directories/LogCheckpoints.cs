@@ -12,6 +12,7 @@ internal sealed class LogCheckpoints
     private readonly IDisk _disk;
     private readonly string _directory;
     private readonly Func<IReadOnlyList<PartitionLog>> _logs;
+    private readonly Func<HashSet<TopicPartition>> _unopened;
     private readonly SortedDictionary<TopicPartition, long> _recoveryPoints;
     private readonly SortedDictionary<TopicPartition, long> _logStarts;
     private readonly SortedDictionary<TopicPartition, long> _cleaned;
@@ -23,9 +24,10 @@ internal sealed class LogCheckpoints
     private int _removedCount;
 
     /// <param name="logs">Returns the logs that the directory has now.</param>
-    public LogCheckpoints(IDisk disk, string directory, Func<IReadOnlyList<PartitionLog>> logs)
+    /// <param name="unopened">Returns the logs that could not be opened. They keep their entries for the start that opens them.</param>
+    public LogCheckpoints(IDisk disk, string directory, Func<IReadOnlyList<PartitionLog>> logs, Func<HashSet<TopicPartition>> unopened)
     {
-        (_disk, _directory, _logs) = (disk, directory, logs);
+        (_disk, _directory, _logs, _unopened) = (disk, directory, logs, unopened);
         _recoveryPoints = Read(OffsetCheckpoint.RecoveryPointFile);
         _logStarts = Read(OffsetCheckpoint.LogStartFile);
         _cleaned = Read(OffsetCheckpoint.CleanerFile);
@@ -58,42 +60,50 @@ internal sealed class LogCheckpoints
         {
             removedCount = Volatile.Read(ref _removedCount);
             // A log that is truncated after its offsets were read calls this method itself, and writes after this call.
-            var logs = _logs();
+            var (logs, unopened) = (_logs(), _unopened());
             lock (_writing)
             {
                 var starts = logs.Where(log => log.LogStartOffset > log.View.BaseOffset)
                     .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
                     .ToList();
-                Write(OffsetCheckpoint.RecoveryPointFile, logs.Select(log => KeyValuePair.Create(log.Partition, log.RecoveryPoint)));
-                Write(OffsetCheckpoint.LogStartFile, starts);
-                WriteCompactedOffsets(logs);
-                _withOffsets = [.. logs.Select(log => log.Partition)];
+                Write(
+                    OffsetCheckpoint.RecoveryPointFile,
+                    logs.Select(log => KeyValuePair.Create(log.Partition, log.RecoveryPoint)),
+                    unopened
+                );
+                Write(OffsetCheckpoint.LogStartFile, starts, unopened);
+                WriteCompactedOffsets(logs, unopened);
+                _withOffsets = [.. logs.Select(log => log.Partition), .. unopened];
             }
         } while (removedCount != Volatile.Read(ref _removedCount));
     }
 
     /// <summary>Most directories have no compacted log, and then no such file.</summary>
-    private void WriteCompactedOffsets(IReadOnlyList<PartitionLog> logs)
+    private void WriteCompactedOffsets(IReadOnlyList<PartitionLog> logs, HashSet<TopicPartition> unopened)
     {
         var compacted = logs.Where(log => log.CompactedOffset is not null)
             .Select(log => KeyValuePair.Create(log.Partition, log.CompactedOffset!.Value))
             .ToList();
         if (compacted.Count == 0 && !_hasCompacted)
             return;
-        Write(OffsetCheckpoint.CleanerFile, compacted);
-        _hasCompacted = compacted.Count > 0;
+        Write(OffsetCheckpoint.CleanerFile, compacted, unopened);
+        _hasCompacted = compacted.Count + unopened.Count > 0;
     }
 
-    private void Write(string file, IEnumerable<KeyValuePair<TopicPartition, long>> offsets) =>
+    private void Write(string file, IEnumerable<KeyValuePair<TopicPartition, long>> offsets, HashSet<TopicPartition> unopened)
+    {
+        if (unopened.Count > 0)
+            offsets = offsets.UnionBy(Read(file).Where(entry => unopened.Contains(entry.Key)), entry => entry.Key);
         OffsetCheckpoint.Write(_disk, Path.Combine(_directory, file), offsets);
+    }
 
     public void WriteHighWatermarks(IEnumerable<KeyValuePair<TopicPartition, long>> highWatermarks)
     {
-        var written = highWatermarks.ToList();
+        var (written, unopened) = (highWatermarks.ToList(), _unopened());
         lock (_writing)
         {
-            Write(OffsetCheckpoint.HighWatermarkFile, written);
-            _withHighWatermark = [.. written.Select(entry => entry.Key)];
+            Write(OffsetCheckpoint.HighWatermarkFile, written, unopened);
+            _withHighWatermark = [.. written.Select(entry => entry.Key), .. unopened];
         }
     }
 

@@ -145,7 +145,10 @@ public sealed class LogDirectory : IDisposable
     /// <summary>Size and free space of the disk, in bytes. Throws IOException.</summary>
     public (long TotalBytes, long UsableBytes) Capacity => (_disk.GetTotalBytes(Path), _disk.GetFreeBytes(Path));
 
-    /// <summary>False when the disk is nearly full, or does not answer.</summary>
+    /// <summary>
+    /// False when the disk is nearly full, or does not answer. A fault of the device fails the directory: that is how a volume that was
+    /// mounted over it is noticed while appends only use open files.
+    /// </summary>
     public bool HasFreeSpace
     {
         get
@@ -154,8 +157,10 @@ public sealed class LogDirectory : IDisposable
             {
                 return _disk.GetFreeBytes(Path) >= FreeBytesMin;
             }
-            catch (IOException)
+            catch (IOException fault)
             {
+                if (DeviceFault.Is(fault))
+                    _disk.Fail(fault);
                 return false;
             }
         }

@@ -1,9 +1,11 @@
-// This is the edge: the one place that may touch the operating system's files.
-#pragma warning disable RS0030
+using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 using System.Security;
 using LogCluster.Core.Waiting;
 using Microsoft.Win32.SafeHandles;
+
+// This is the edge: the one place that may touch the operating system's files.
+#pragma warning disable RS0030
 
 namespace LogCluster.Storage.Disk;
 
@@ -14,6 +16,11 @@ namespace LogCluster.Storage.Disk;
 public sealed class PosixDisk : IDisk
 {
     private readonly LockedDirectories _locked = new();
+
+    /// <summary>
+    /// The directories in which <see cref="Stat"/> has met a linked file. Each segment is looked up when its log is opened.
+    /// </summary>
+    private readonly ConcurrentDictionary<string, bool> _withLinks = new(StringComparer.Ordinal);
 
     public static PosixDisk Instance { get; } = new();
 
@@ -63,6 +70,7 @@ public sealed class PosixDisk : IDisk
                 throw new FileNotFoundException($"{path} does not exist", path);
             if (!info.Attributes.HasFlag(FileAttributes.ReparsePoint))
                 return InfoOf(info.Length, info.LastWriteTimeUtc);
+            _withLinks[Path.GetDirectoryName(path)!] = true;
             // FileInfo describes a link itself.
             using var target = File.OpenHandle(path, share: FileShare.ReadWrite | FileShare.Delete);
             return InfoOf(RandomAccess.GetLength(target), File.GetLastWriteTimeUtc(target));
@@ -105,7 +113,9 @@ public sealed class PosixDisk : IDisk
 
     public bool TryFlushAll(string directory)
     {
-        // The directory of a partition may be a link to another disk, which this flush would not cover.
+        // A segment, or the directory of a partition, may be a link to another disk, which this flush would not cover.
+        if (_withLinks.Keys.Any(linked => Path.GetDirectoryName(linked) == directory))
+            return false;
         var device = PosixCalls.IdentityOf(directory)?.Device;
         if (ListDirectories(directory).Any(name => PosixCalls.IdentityOf(Path.Combine(directory, name)) is { } own && own.Device != device))
             return false;

@@ -19,6 +19,9 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     private readonly DiskCalls _changes = new();
     private readonly DiskCalls _flushes = new();
     private readonly DiskCalls _wholeFlushes = new();
+
+    /// <summary>Two probes at once would find each other's file, and fail a sound directory.</summary>
+    private readonly Lock _probing = new();
     private IOException? _fault;
 
     /// <summary>
@@ -109,8 +112,11 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         try
         {
             var path = Path.Combine(directory, ProbeFile);
-            Inner.Recreate(path).Dispose();
-            Inner.DeleteFile(path);
+            lock (_probing)
+            {
+                Inner.Recreate(path).Dispose();
+                Inner.DeleteFile(path);
+            }
         }
         catch (IOException fault)
         {

@@ -290,6 +290,13 @@ public sealed class PartitionLog : IDisposable
             return _local.Producers.Find(producerId);
     }
 
+    /// <inheritdoc cref="GaplessRange.Adopt"/>
+    internal void AdoptGapless(long from, long to)
+    {
+        lock (_local.Sync)
+            Gapless.Adopt(from, to);
+    }
+
     /// <summary>Removes producers that were idle for producer.id.expiration.ms; returns how many.</summary>
     public int RemoveExpiredProducers(long wallClockMs)
     {

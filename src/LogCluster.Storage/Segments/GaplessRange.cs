@@ -42,6 +42,15 @@ public sealed class GaplessRange
     internal void Extend(long baseOffset, long nextBaseOffset) =>
         _bounds = new(Contains(baseOffset) ? _bounds.From : baseOffset, nextBaseOffset);
 
+    /// <summary>
+    /// Adds offsets whose segments were read and found without a gap, whoever wrote them. Of two separate ranges the later stays.
+    /// </summary>
+    internal void Adopt(long from, long to)
+    {
+        if (to >= _bounds.From)
+            _bounds = from > _bounds.To ? new(from, to) : new(Math.Min(from, _bounds.From), Math.Max(to, _bounds.To));
+    }
+
     /// <summary>Writes the file if the range has changed, and then returns its path, which the caller must flush.</summary>
     internal string? Write()
     {

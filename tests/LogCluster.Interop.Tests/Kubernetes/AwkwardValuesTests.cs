@@ -41,6 +41,7 @@ public sealed class AwkwardValuesTests : IDisposable
             (await Helm.Run("template", longest + "1", chart).TryAsync()).Errors,
             StringComparison.Ordinal
         );
+        Assert.Contains("Set fullnameOverride", (await Helm.Run("template", "a.b", chart).TryAsync()).Errors, StringComparison.Ordinal);
 
         async Task AssertNamedAsync(string expected, string release, params string[] options) =>
             Assert.Contains(

@@ -13,6 +13,7 @@ public sealed class TroubledHostTests : IDisposable
     [Theory]
     [InlineData("exec >/dev/full 2>&1")]
     [InlineData("exec >&- 2>&-")]
+    [InlineData("truncate -s 4G output; ulimit -f 4194304; exec >>output 2>&1")]
     [InlineData("mkfifo pipe; exec 3<>pipe; dd if=/dev/zero of=pipe oflag=nonblock; exec >&3 2>&3")]
     public async Task A_node_needs_no_output(string redirection)
     {

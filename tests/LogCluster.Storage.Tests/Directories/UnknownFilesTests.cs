@@ -115,6 +115,49 @@ public sealed class UnknownFilesTests
     }
 
     [Fact]
+    public void A_log_that_was_offline_for_one_start_keeps_its_checkpoints_and_gets_its_recovery()
+    {
+        using var life = new DirectoryLife();
+        life.Create();
+        life.AppendSegments(2);
+        life.Log.Retention.AdvanceLogStartOffset(1);
+        life.Directory.WriteCheckpoints();
+        life.Restart(isClean: false, () => MoveAndLink(life.SegmentAt(0), life.Beside("unmounted"), life.Beside("far")));
+        life.Restart(isClean: true, () => Directory.Move(life.Beside("unmounted"), life.Beside("far")));
+        Assert.Equal((1, false), (life.Log.LogStartOffset, life.Directory.WasCleanlyClosed));
+    }
+
+    [Fact]
+    public void A_swapped_directory_goes_offline_without_a_change()
+    {
+        using var life = new DirectoryLife();
+        life.Create();
+        SwapForCopy(life);
+        Assert.False(life.Directory.HasFreeSpace);
+        Assert.NotNull(life.Directory.Fault);
+    }
+
+    [Fact]
+    public void Probes_at_the_same_time_fail_no_sound_directory()
+    {
+        using var life = new DirectoryLife();
+        var disk = new WatchedDisk(PosixDisk.Instance, _ => { }) { ProbedDirectory = life.Root };
+        File.WriteAllText(life.PathOf("taken"), Precious);
+        Action refused = () => Assert.Throws<IOException>(() => disk.Open(life.PathOf("taken"), DiskOpen.CreateNew));
+        PosixDisk.Instance.RunInParallel([.. Enumerable.Repeat(refused, 2_000)], threadsMax: 8);
+        Assert.Null(disk.Fault);
+    }
+
+    [Fact]
+    public void One_flush_does_not_count_for_a_linked_segment()
+    {
+        using var life = new DirectoryLife();
+        life.Create();
+        life.Restart(isClean: true, () => MoveAndLink(life.SegmentAt(0), life.Beside("far"), "../../far"));
+        Assert.False(PosixDisk.Instance.TryFlushAll(life.Root));
+    }
+
+    [Fact]
     public void One_flush_does_not_count_for_a_log_on_another_file_system()
     {
         using var life = new DirectoryLife();

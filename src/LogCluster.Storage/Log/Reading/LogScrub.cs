@@ -13,6 +13,7 @@ public static class LogScrub
     public static IEnumerable<int> Run(PartitionLog log, Action<long> damaged)
     {
         var offset = log.View.BaseOffset;
+        var gaplessFrom = offset;
         while (log.IsUsable)
         {
             var view = log.View;
@@ -23,12 +24,20 @@ public static class LogScrub
             offset = view.EndOffsetOf(index);
             // A segment that was replaced just now has to wait for the next round.
             if (!segment.TryLease())
+            {
+                gaplessFrom = offset;
                 continue;
+            }
+
             try
             {
                 using var checker = new BatchChecker(view, index, 0, segment.BaseOffset, log.LeaderEpochs);
                 for (var position = 0; checker.MoveNext(); position = checker.Position)
                     yield return checker.Position - position;
+                if (checker.NextOffset == offset)
+                    log.AdoptGapless(gaplessFrom, offset);
+                else
+                    gaplessFrom = offset;
                 var hasLostItsEnd = checker.NextOffset < offset && !CheckedReads.MayHaveGapBefore(log, offset);
                 if (!checker.IsDamaged && !hasLostItsEnd)
                 {
