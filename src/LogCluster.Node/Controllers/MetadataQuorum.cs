@@ -257,7 +257,7 @@ public sealed partial class MetadataQuorum : IDisposable
             new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, probe).RunAsync
         );
         if (_settings.ControllerListeners.Count > 0)
-            StartAmongOthers(guard);
+            StartAmongOthers(guard, fail);
     }
 
     /// <summary>Keeps the addresses of all voters at hand. A fail-over has no time for a slow name server.</summary>
@@ -292,7 +292,7 @@ public sealed partial class MetadataQuorum : IDisposable
         _membership?.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop) ?? Task.CompletedTask;
 
     /// <summary>Registers a controller that other nodes can reach, and keeps its place among the voters.</summary>
-    private void StartAmongOthers(FeatureGuard guard)
+    private void StartAmongOthers(FeatureGuard guard, Action<Exception> fail)
     {
         var timers = _settings.Quorum.Timers;
         var timeout = TimeSpan.FromMilliseconds(timers.RequestTimeoutMs);
@@ -308,7 +308,8 @@ public sealed partial class MetadataQuorum : IDisposable
             _settings,
             guard,
             _runtime.Time,
-            _runtime.Logging.Of(LogArea.Controller)
+            _logger,
+            fail
         );
         _ = _runtime.Loops.RunAsync("voter membership", membership.RunAsync);
     }

@@ -16,10 +16,11 @@ namespace LogCluster.Node.Controllers;
 /// directory. Under kraft.version 0 a voter reports to each new leader once, which needs that for an upgrade. Like Kafka it checks after
 /// every fetch timeout, but more often until its first join. One loop, from start to stop.
 /// <para>
-/// Unlike Kafka, it stays an observer until its next start in two cases: when the voter with its id runs on another machine, and when an
+/// Unlike Kafka, it ends this node if the voter with its id runs on another machine, and stays an observer until its next start if an
 /// operator has removed it. It asks the leader about both, because its own log may be far behind.
 /// </para>
 /// </summary>
+/// <param name="fail">Ends the node, with one plain sentence.</param>
 internal sealed partial class VoterMembership(
     RaftDriver raft,
     ControllerClient client,
@@ -28,7 +29,8 @@ internal sealed partial class VoterMembership(
     NodeSettings settings,
     FeatureGuard features,
     TimeProvider time,
-    ILogger logger
+    ILogger logger,
+    Action<Exception> fail
 )
 {
     /// <summary>The checks of a new controller come this often: until it votes, the cluster depends on fewer nodes than it seems.</summary>
@@ -100,7 +102,7 @@ internal sealed partial class VoterMembership(
             if (voters.KRaftVersion == 0)
                 await UpdateOnceAsync(isVoter: known is not null);
             else if (_hasJoined && known?.Key != self.Key)
-                StayObserver("it was removed from the voters");
+                OnRemoved();
             else if (known is null)
                 await JoinAsync();
             else if (known.Key != self.Key)
@@ -157,7 +159,7 @@ internal sealed partial class VoterMembership(
         var silentMs =
             voter.LastFetchTimestamp < 0 ? watchedMs : quorum.CurrentVoters.Max(one => one.LastFetchTimestamp) - voter.LastFetchTimestamp;
         if (watchedMs - silentMs > Timers.FetchTimeoutMs)
-            StayObserver($"another machine runs as a voter with node.id={other.Id} and the directory {other.DirectoryId}");
+            OnTwinFound(other);
         else if (silentMs > Timers.FetchTimeoutMs)
             await client.LeaveVotersAsync(
                 new()
@@ -172,19 +174,33 @@ internal sealed partial class VoterMembership(
     private static DescribeQuorumResponse.ReplicaState? FindVoter(DescribeQuorumResponse.PartitionData quorum, ReplicaKey key) =>
         quorum.CurrentVoters.Find(voter => voter.ReplicaId == key.Id.Value && voter.ReplicaDirectoryId == key.DirectoryId);
 
-    private void StayObserver(string reason)
+    /// <summary>
+    /// If this node ran on, its broker would take the id at the other machine's next restart, without that one's records.
+    /// </summary>
+    private void OnTwinFound(ReplicaKey other)
+    {
+        _staysObserver = true;
+        fail(
+            new InvalidDataException(
+                $"Another machine runs as a voter with node.id={other.Id} and the directory {other.DirectoryId}. "
+                    + "Give this node an id of its own, or stop that machine first."
+            )
+        );
+    }
+
+    private void OnRemoved()
     {
         if (!_staysObserver)
-            LogStaysObserver(logger, reason);
+            LogStaysObserver(logger);
         _staysObserver = true;
     }
 
     [LoggerMessage(
         EventId = EventIds.StaysObserver,
         Level = LogLevel.Warning,
-        Message = "This controller does not ask to become a voter until its next start, because {Reason}"
+        Message = "This controller was removed from the voters, and does not ask to join them again until its next start"
     )]
-    private static partial void LogStaysObserver(ILogger logger, string reason);
+    private static partial void LogStaysObserver(ILogger logger);
 
     /// <summary>Does nothing on the leader, nor before this node's log names the voters.</summary>
     private async Task UpdateOnceAsync(bool isVoter)

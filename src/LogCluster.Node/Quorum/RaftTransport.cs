@@ -44,6 +44,8 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
                 {
                     Answered?.Invoke(address, answer.Body.ErrorCode);
                     Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, (int)endpoint.Port)));
+                    if (answer.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.InvalidVoterKey }] }])
+                        OnWrongPeer(vote);
                     return RaftWire.FromWire(answer.Body, vote);
                 }
 
@@ -58,6 +60,12 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
                 {
                     Answered?.Invoke(address, answer.Body.ErrorCode);
                     Learn(answer.Body.NodeEndpoints.Select(endpoint => (endpoint.NodeId, endpoint.Host, endpoint.Port)));
+                    if (
+                        node != NodeId.None
+                        && answer.Body.Responses is [{ Partitions: [{ ErrorCode: ErrorCode.NotLeaderOrFollower } refusal] }]
+                        && refusal.CurrentLeader?.LeaderId == node.Value
+                    )
+                        OnWrongPeer(fetch);
                     return wire.FromWire(answer.Body, fetch);
                 }
 
@@ -66,6 +74,9 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
                 throw new InvalidOperationException();
         }
     }
+
+    /// <summary>The name of a controller has led to another one, as when pods swap addresses. A new connection looks it up again.</summary>
+    private void OnWrongPeer(RaftRequest request) => _clients.For((request.To.Id, request is RaftFetchRequest)).Disconnect();
 
     public async Task<SnapshotChunk> FetchSnapshotAsync(
         NodeId leader,

@@ -115,6 +115,24 @@ public sealed class AwkwardNetworkTests
         });
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_follower_leaves_the_node_to_which_its_leaders_name_has_led_for_a_while(bool isOfQuorum)
+    {
+        using var cluster = TestCluster.Combined(3);
+        var leader = isOfQuorum ? cluster.ActiveController() : (cluster.ActiveController() % 3) + 1;
+        var follower = (leader % 3) + 1;
+        cluster.Run(() => cluster.CreateReplicatedAsync("t", partitions: 3));
+        cluster.Stop(follower);
+        cluster.World.Names.Set($"node{leader}", $"node{(follower % 3) + 1}");
+        _ = cluster.Begin(follower);
+        Pass(cluster, seconds: 4);
+        cluster.World.Names.Set($"node{leader}", $"node{leader}");
+        Pass(cluster, seconds: 20);
+        Assert.All(cluster.Image.Topics["t"].Partitions.Values, partition => Assert.Equal(3, partition.InSyncReplicas.Length));
+    }
+
     [Fact]
     public void A_request_does_not_wait_for_the_old_address_of_the_only_controller()
     {

@@ -73,7 +73,7 @@ public sealed class ClusterDiscoveryTests
             Assert.Equal(before, cluster.DescribeVoters());
         }
 
-        Assert.Equal(4, Assert.Single(cluster.Log, entry => entry.EventId == EventIds.StaysObserver).Node);
+        Assert.Contains("Another machine runs", cluster.Node(4).Failed.Exception?.Message, StringComparison.Ordinal);
     }
 
     [Theory]

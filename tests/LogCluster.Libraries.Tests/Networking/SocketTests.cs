@@ -53,7 +53,9 @@ public sealed class SocketTests
     public async Task The_name_of_the_machine_has_only_the_addresses_that_the_system_gives_it()
     {
         var name = Dns.GetHostName();
-        using var getent = Process.Start(new ProcessStartInfo("getent", ["ahosts", name]) { RedirectStandardOutput = true })!;
+        using var getent = Process.Start(
+            new ProcessStartInfo("getent", ["ahosts", name]) { UseShellExecute = false, RedirectStandardOutput = true }
+        )!;
         var lines = (await getent.StandardOutput.ReadToEndAsync()).Split('\n', StringSplitOptions.RemoveEmptyEntries);
         Assert.Equal(
             lines.Select(line => line.Split(' ')[0]).ToHashSet(),

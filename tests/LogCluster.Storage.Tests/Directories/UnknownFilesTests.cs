@@ -154,7 +154,9 @@ public sealed class UnknownFilesTests
         using var life = new DirectoryLife();
         life.Create();
         life.Restart(isClean: true, () => MoveAndLink(life.SegmentAt(0), life.Beside("far"), "../../far"));
-        Assert.False(PosixDisk.Instance.TryFlushAll(life.Root));
+        var disk = new PosixDisk();
+        disk.Stat(life.SegmentAt(0));
+        Assert.False(disk.TryFlushAll(life.Root));
     }
 
     [Fact]
