@@ -27,9 +27,7 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
         foreach (var name in letters.Select(targetOf).Where(name => !_topics.ContainsKey(name)))
             _topics[name] = await cluster.RequireTopicAsync(name);
         var refused = await Task.WhenAll(
-            letters
-                .GroupBy(letter => PartitionOf(letter, _topics[targetOf(letter)]))
-                .Select(same => SendAsync(ProducerOf(same.Key), [.. same]))
+            letters.GroupBy(letter => PartitionOf(letter, _topics[targetOf(letter)])).Select(same => SendAsync(same.Key, [.. same]))
         );
         _callCount++;
         return [.. refused.SelectMany(some => some).OrderBy(letter => letter.Offset)];
@@ -41,19 +39,35 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
             producer.Dispose();
     }
 
-    private async Task<List<RefusedLetter>> SendAsync(PartitionProducer producer, List<DeadLetter> letters)
+    private async Task<List<RefusedLetter>> SendAsync(TopicPartition partition, List<DeadLetter> letters)
     {
+        var producer = ProducerOf(partition);
         if (letters.Count == 1 || letters.Sum(letter => (long)letter.Record.SizeBytes) <= Settings.BatchBytes)
         {
             letters.ForEach(letter => Append(producer, letter));
             if (await producer.SendOrRefuseAsync() is not { } refusal)
                 return [];
             if (letters is [{ Record: var alone }])
-                return [new(alone.Partition, alone.Offset, refusal.Message)];
+                return refusal.Error == ErrorCode.MessageTooLarge && await TrySendWithZstdAsync(partition, letters[0])
+                    ? []
+                    : [new(alone.Partition, alone.Offset, refusal.Message)];
         }
 
         var half = letters.Count / 2;
-        return [.. await SendAsync(producer, letters[..half]), .. await SendAsync(producer, letters[half..])];
+        return [.. await SendAsync(partition, letters[..half]), .. await SendAsync(partition, letters[half..])];
+    }
+
+    /// <summary>Every consumer reads gzip, but zstd also finds repetitions that lie far apart.</summary>
+    private async Task<bool> TrySendWithZstdAsync(TopicPartition partition, DeadLetter letter)
+    {
+        using var producer = new PartitionProducer(
+            cluster,
+            partition,
+            new() { Codec = CompressionCodec.Zstd },
+            await ProducerIdentity.RequestAsync(cluster)
+        );
+        Append(producer, letter);
+        return await producer.SendOrRefuseAsync() is null;
     }
 
     private void Append(PartitionProducer producer, DeadLetter letter)

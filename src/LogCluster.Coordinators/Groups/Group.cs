@@ -30,6 +30,11 @@ internal abstract class Group(string id)
     /// <summary>Why and when the current rebalance began; null between rebalances.</summary>
     public RebalanceStart? RebalanceStart { get; set; }
 
+    /// <summary>
+    /// Partitions that an operator has reset under a hold, until a consumer asks for their offsets; null before the first. Not in the log.
+    /// </summary>
+    public HashSet<TopicPartition>? UnfetchedResets { get; set; }
+
     /// <summary>Offsets of such a topic neither expire nor can be deleted. True in case of doubt.</summary>
     public abstract bool IsSubscribed(string topic);
 

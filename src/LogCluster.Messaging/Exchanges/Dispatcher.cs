@@ -216,7 +216,7 @@ internal sealed class Dispatcher
             return (true, false);
         var named = _schedule.Find(id).Where(found => !instruction.IsRelayed() || Relays.Concerns(instruction, found.Message));
         var takesAll = action is ExchangeAction.Cancel or ExchangeAction.Replace;
-        var earlier = new List<Scheduled>();
+        var (earlier, resends) = (new List<Scheduled>(), new List<ExchangeMessage>());
         long room = ExchangeContext.TurnBytes;
         var isDone = true;
         foreach (var found in named.Where(found => takesAll || found.Message.State() != MessageState.Deliverable))
@@ -235,6 +235,7 @@ internal sealed class Dispatcher
             {
                 found.Message.MoveTo(MessageState.Deliverable);
                 found.Message.DueMs = Math.Max(found.Message.DueMs, appendedMs);
+                found.Message.AppendedMs = Math.Max(found.Message.AppendedMs, instruction.AppendedMs);
                 AcceptUnlessDuplicate(found.Message, appendedMs);
                 continue;
             }
@@ -243,7 +244,16 @@ internal sealed class Dispatcher
             if (found.Message.State() == MessageState.Deliverable && IdentityOf(found.Message) is { } identity)
                 _seen.Delete(identity);
             _exchange.Count(ExchangeOutcome.Cancelled);
+            if (
+                instruction.IsRelayed()
+                && found.Message.Resent is { IsEmpty: false } encoded
+                && ExchangeMessages.Decode(encoded) is var resent
+                && resent.AppendedMs >= instruction.AppendedMs
+            )
+                resends.Add(resent);
         }
+
+        resends.ForEach(resent => AcceptUnlessDuplicate(resent, resent.AppendedMs));
 
         return (isDone, earlier.Count > 0);
     }
@@ -253,11 +263,28 @@ internal sealed class Dispatcher
         if (FindSighting(message) is { } seen && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs))
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
+            if (seen.DueMs > appendedMs)
+                KeepWithOriginal(message, seen);
             return;
         }
 
         Remember(message, appendedMs);
         ScheduleOrRoute(message, appendedMs);
+    }
+
+    /// <summary>
+    /// The cancellation of the original may be on its way from another partition. Then this is a resend, and no duplicate.
+    /// </summary>
+    private void KeepWithOriginal(ExchangeMessage duplicate, Sighting seen)
+    {
+        var original = _schedule
+            .Find(duplicate.Id!.Value)
+            .FirstOrDefault(found => found.Message.AppendedMs == seen.AppendedMs && found.Message.State() == MessageState.Deliverable);
+        if (original is null)
+            return;
+        _schedule.Remove(original);
+        original.Message.Resent = VersionPrefix.Encode(duplicate);
+        _schedule.Add(original.Message, original.AtMs);
     }
 
     private void Remember(ExchangeMessage message, long appendedMs)
@@ -294,6 +321,7 @@ internal sealed class Dispatcher
     public void Route(ExchangeMessage message)
     {
         Invariant.Check(message.State() == MessageState.Deliverable);
+        message.Resent = default;
         // A retry that copies the headers must not prepare, replace or repeat the message again.
         message.Headers.RemoveAll(header => !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron);
         if (_exchange.Instructions.Router.TargetsOf(message) is [_, ..] targets)

@@ -65,7 +65,7 @@ internal sealed class Exchange
         _context = new(partition.TopicPartition, store, instructions, services.Time) { Rules = services.Rules, Metrics = services.Metrics };
         _schedule = new(store, State);
         _steps = new(services.Time, wake);
-        _outboxes = new(_context, _steps, services);
+        _outboxes = new(_context, _steps, services) { RelayRefused = message => _dispatcher!.Route(message) };
         _dispatcher = new(_context, _schedule, _outboxes);
         _source = _context.Source is null ? null : new(_context, _dispatcher, _steps, services);
         _source?.Begin();

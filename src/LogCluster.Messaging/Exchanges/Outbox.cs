@@ -53,6 +53,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public string? WaitReason { get; private set; }
 
+    /// <summary>The target is the exchange itself; see <see cref="Relays"/>. A refused relay holds up no other one.</summary>
+    private bool HasRelays => Topic == exchange.Id.Topic;
+
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
 
     private IEnumerable<Delivery> Deliveries => _queue.All().Select(DeliveryOf);
@@ -96,7 +99,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var image = services.Image;
         FindTarget(image);
         var first = _first ??= Fit(Deliveries.First());
-        var hasOtherPlace = all.CanDeadLetter(Topic) || (_target is not null && !IsSiding && IsDeadLetter(first.Message));
+        var hasOtherPlace =
+            (all.CanDeadLetter(Topic) && !HasRelays) || (_target is not null && !IsSiding && (HasRelays || IsDeadLetter(first.Message)));
         // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
         var refusal = first.Refusal
             ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
@@ -159,8 +163,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var reason = WaitReason;
         if (kept.Count < _deliveries.Count)
         {
-            // A relay is no delivery.
-            if (Topic != exchange.Id.Topic)
+            if (!HasRelays)
                 exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
             RemoveDeliveries();
             // Their old keys put them before all later messages.
@@ -203,7 +206,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private void SetAside(ExchangeMessage message, string refusal)
     {
-        if (!all.TryDeadLetter(message, Topic, $"its target {refusal}"))
+        if (HasRelays && Relays.TryTakeBack(message))
+            all.RelayRefused(message);
+        else if (HasRelays || !all.TryDeadLetter(message, Topic, $"its target {refusal}"))
             all.Add(message, Topic + SidingMark);
     }
 

@@ -24,6 +24,9 @@ internal sealed class Outboxes : IOutboxes
 
     public TurnSteps Steps { get; }
 
+    /// <summary>Gets a due message that the exchange's other partition does not take, to route it from here.</summary>
+    public required Action<ExchangeMessage> RelayRefused { get; init; }
+
     /// <summary>The outboxes that hold messages.</summary>
     public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => !outbox.IsEmpty)];
 

@@ -188,15 +188,18 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     )
     {
         var wantsCopies = queue.Group.Settings.CopiesRecords;
+        var tooLarge = new HashSet<long>();
         var copies = wantsCopies
-            ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax)
+            ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge)
             : new OutgoingRecord?[letters.Count];
         foreach (var (letter, copy) in letters.Zip(copies))
         {
             var (record, refusal) = Compose(letter, letter.BodyLoss == NoLoss ? copy : null, target);
             var isRefused =
                 refusal is not null || (_refused is { } last && last.Offset == letter.Offset && last.Record.IsFittedLike(record));
-            if (wantsCopies && copy is null)
+            if (tooLarge.Contains(letter.Offset))
+                yield return (record, LossReason.CopyRefused);
+            else if (wantsCopies && copy is null)
                 yield return (record, letter.Offset < queue.Source.Log.LogStartOffset ? LossReason.Retention : LossReason.Compaction);
             else if (wantsCopies && isRefused && !isRepeat)
                 yield return (Compose(letter, copy: null, target).Record, LossReason.CopyRefused);

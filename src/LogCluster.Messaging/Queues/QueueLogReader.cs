@@ -15,6 +15,9 @@ namespace LogCluster.Messaging.Queues;
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
 public sealed class QueueLogReader(Partition partition)
 {
+    /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
+    private const int InflatedCopyBytesMax = 16 << 20;
+
     private static int ScanBytes => Knob.Of(128 << 10);
 
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
@@ -180,18 +183,19 @@ public sealed class QueueLogReader(Partition partition)
 
     /// <summary>Copies the records at ascending offsets, a batch at a time; null for each that the log no longer has.</summary>
     /// <param name="bytesMax">It holds about so many bytes of copies at a time, or one record.</param>
-    public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax)
+    /// <param name="tooLarge">Gets the offsets of records that decompress to too much memory. Their copies are null, too.</param>
+    public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax, HashSet<long> tooLarge)
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
         foreach (var offset in offsets)
         {
             if (!copies.ContainsKey(offset))
-                copies = CopyFromBatch(offset, [.. offsets], bytesMax);
+                copies = CopyFromBatch(offset, [.. offsets], bytesMax, tooLarge);
             yield return copies.GetValueOrDefault(offset);
         }
     }
 
-    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax)
+    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax, HashSet<long> tooLarge)
     {
         var copies = new Dictionary<long, OutgoingRecord?>();
         var room = bytesMax;
@@ -212,7 +216,9 @@ public sealed class QueueLogReader(Partition partition)
             var record = records.Current;
             if (record.Offset < offset || !wanted.Contains(record.Offset))
                 continue;
-            copies[record.Offset] = OutgoingRecord.CopyOf(record);
+            if (record.BodySizeBytes > Math.Max(InflatedCopyBytesMax, cursor.Header.SizeBytes))
+                tooLarge.Add(record.Offset);
+            copies[record.Offset] = tooLarge.Contains(record.Offset) ? null : OutgoingRecord.CopyOf(record);
             room -= record.BodySizeBytes;
             if (room < 0)
                 break;

@@ -54,13 +54,24 @@ internal static class Relays
     {
         if (
             message.Headers is not [.., { Name: QueueHeaders.Relay } time, { Name: QueueHeaders.Origin } origin]
-            || ExchangeHop.Parse(ExchangeMessages.TextOf(origin.Value)) is not { Exchange.Partition: >= 0 } hop
+            || ExchangeHop.Parse(ExchangeMessages.TextOf(origin.Value)) is not { } hop
+            || hop.Exchange.Partition < 0
             || (hop.Exchange.Topic, hop.Target) != (exchange, exchange)
             || !long.TryParse(ExchangeMessages.TextOf(time.Value), NumberStyles.None, CultureInfo.InvariantCulture, out var appendedMs)
         )
             return;
         message.Headers.RemoveRange(message.Headers.Count - 2, 2);
         (message.RelayedFrom, message.Offset, message.AppendedMs) = (hop.Exchange.Partition, hop.Offset, appendedMs);
+    }
+
+    /// <summary>Makes the relay of a delivery an ordinary message again. False for an instruction.</summary>
+    public static bool TryTakeBack(ExchangeMessage relay)
+    {
+        Invariant.Check(relay.Headers[^1].Name == QueueHeaders.Relay);
+        if (relay.Text(QueueHeaders.Action) is not (null or "replace"))
+            return false;
+        relay.Headers.RemoveAt(relay.Headers.Count - 1);
+        return true;
     }
 
     public static bool IsRelayed(this ExchangeMessage message) => message.RelayedFrom >= 0;

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Records;
 using LogCluster.Rules;
 using LogCluster.Simulation.Queues;
@@ -48,17 +49,7 @@ public sealed class RelayTests : IDisposable
         var cancelledMs = _node.NowMs;
         _node.Wait(1);
         Put(one, "later");
-        Append(
-            one,
-            new(
-                "0",
-                "order",
-                ("x-message-id", "1"),
-                (QueueHeaders.Action, "cancel"),
-                (QueueHeaders.Relay, $"{cancelledMs}"),
-                (QueueHeaders.Origin, $"x:{other}:0:x")
-            )
-        );
+        RelayCancellation(other, one, cancelledMs);
         Assert.Equal(["later"], Arrived());
     }
 
@@ -82,6 +73,41 @@ public sealed class RelayTests : IDisposable
         Assert.Equal(["twice", "after the window"], Arrived());
     }
 
+    [Theory]
+    [MemberData(nameof(Orders))]
+    public void A_resend_that_overtakes_the_cancellation_is_no_duplicate(int one, int other)
+    {
+        Put(one, "cancelled");
+        var cancelledMs = _node.NowMs;
+        _node.Wait(1);
+        Put(one, "resent");
+        RelayCancellation(other, one, cancelledMs);
+        Assert.Equal(["resent"], Arrived());
+    }
+
+    [Fact]
+    public void A_message_that_has_become_too_large_for_a_relay_arrives_and_stops_no_other()
+    {
+        var large = Convert.ToHexString([.. Enumerable.Range(0, 20_000).Select(number => (byte)(number * number / 7))]);
+        Put(Usual[1], large);
+        _node.Configure(ConfigResource.TopicType, "x", ("max.message.bytes", "10000"));
+        _node.Wait(6);
+        Put(Usual[1], "small");
+        Assert.Equal([large, "small"], Arrived());
+    }
+
+    [Fact]
+    public void The_window_of_a_half_message_begins_at_its_commit()
+    {
+        _node.Create("checks");
+        _node.Configure(ConfigResource.TopicType, "x", ("exchange.check.topic", "checks"));
+        Put(Usual[1], "twice", "prepare");
+        _node.Wait(10);
+        Put(Usual[1], "", "commit");
+        Put(Usual[0], "twice");
+        Assert.Equal(["twice"], Arrived());
+    }
+
     [Fact]
     public void A_relayed_message_arrives_on_time_with_its_own_headers_and_origin()
     {
@@ -99,6 +125,19 @@ public sealed class RelayTests : IDisposable
         Append(
             partition,
             new("order", value, action is null ? [("x-message-id", "1")] : [("x-message-id", "1"), (QueueHeaders.Action, action)])
+        );
+
+    private void RelayCancellation(int from, int to, long cancelledMs) =>
+        Append(
+            to,
+            new(
+                "0",
+                "order",
+                ("x-message-id", "1"),
+                (QueueHeaders.Action, "cancel"),
+                (QueueHeaders.Relay, $"{cancelledMs}"),
+                (QueueHeaders.Origin, $"x:{from}:0:x")
+            )
         );
 
     private void Append(int partition, TextRecord record)

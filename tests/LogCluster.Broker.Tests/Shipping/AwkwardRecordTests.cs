@@ -88,6 +88,20 @@ public sealed class AwkwardRecordTests : IDisposable
             _node.Use(connection => connection.ProduceAsync("t", Batches.Idempotent(7, 0, sequence, Noise))).ErrorCode;
     }
 
+    [Fact]
+    public void A_job_that_decompresses_to_too_much_memory_leaves_a_pointer()
+    {
+        Reject(["small"]);
+        Assert.Equal(
+            ErrorCode.None,
+            _node.Use(connection => connection.ProduceAsync(Worker.Topic, Batches.Compressed(17 << 20))).ErrorCode
+        );
+        var worker = new Worker(_node, "b");
+        worker.Request(1);
+        worker.Send(AcknowledgeType.Reject, 1);
+        Assert.Equal([5, 0], Arrived("dlq.jobs").Select(value => value.Length));
+    }
+
     public void Dispose() => _node.Dispose();
 
     private void Reject(string[] jobs, params (string Key, string? Value)[] target)

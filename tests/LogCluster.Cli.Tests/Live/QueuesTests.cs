@@ -86,11 +86,12 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=400 --set cleanup.policy=compact");
         var produce = $"produce {dead} --key k --header x-source-topic={origin}";
         await Logctl.LinesAsync($"{produce} --header x-dead-letter-keyless=true", "keyless");
-        await Logctl.LinesAsync(produce, $"a\n{new string('x', 600_000)}\nbb");
+        await Logctl.LinesAsync(produce, $"a\n{string.Concat(Enumerable.Repeat(new Random(1).GetHexString(100_000), 6))}\nbb");
         for (var attempt = 0; attempt < 2; attempt++)
             (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "2 dead letters stay");
         Assert.Equal(["a", "bb"], await Logctl.LinesAsync($"consume {origin}"));
-        await Logctl.LinesAsync($"config alter topic/{origin} --unset max.message.bytes --unset cleanup.policy");
+        // Only zstd gets it below this limit.
+        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=150000 --unset cleanup.policy");
         await Logctl.LinesAsync($"deadletters redrive {dead} --origin {origin} --execute");
         Assert.Equal([1, 2, 7, 600_000], (await Logctl.LinesAsync($"consume {origin}")).Select(line => line.Length));
     }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Text;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
@@ -182,18 +183,42 @@ public sealed class TransactionalCommitsTests
     [Fact]
     public void A_held_member_does_not_overwrite_a_reset_in_a_transaction_or_under_a_new_coordinator()
     {
-        Assert.Equal(ErrorCode.None, _groups.Commit(80));
-        var (released, held) = (_groups.Image, ImmutableSortedDictionary<string, string>.Empty.Add("consumption.held", "true"));
-        _groups.Image = released with { Configs = released.Configs.Add(new(ConfigResource.GroupType, GroupName), held) };
-        var member = Result(_groups.BeginJoinNew());
-        Result(_groups.BeginSync(member));
-        Assert.Equal(ErrorCode.None, _groups.Commit(0));
+        var member = HoldAndReset(0);
         Assert.Equal(ErrorCode.IllegalGeneration, Commit(80, member));
 
-        _groups.Image = released;
+        _groups.Image = MetadataImage.Empty;
         _groups.FailOver();
         Assert.Equal(ErrorCode.None, _groups.Commit(80, member));
         Assert.Equal(0, _groups.Committed());
+    }
+
+    [Theory]
+    [InlineData(100, false, new long[] { 85, 100, 80 }, 100)]
+    [InlineData(100, false, new long[] { 101 }, 101)]
+    [InlineData(0, false, new long[] { 80 }, 0)]
+    [InlineData(0, true, new long[] { 80 }, 80)]
+    public void After_a_hold_only_commits_of_the_owner_count_that_may_be_progress(long reset, bool failsOver, long[] commits, long expected)
+    {
+        var held = HoldAndReset(reset);
+        _groups.Image = MetadataImage.Empty;
+        var owner = Result(_groups.BeginJoin(JoinRequest(held.MemberId)));
+        Result(_groups.BeginSync(owner, (owner.MemberId, Encoding.ASCII.GetString(ConsumerProtocol.WriteAssignment([new("t", 0)])))));
+        if (failsOver)
+            _groups.FailOver();
+        Assert.All(commits, offset => Assert.Equal(ErrorCode.None, _groups.Commit(offset, owner)));
+        Assert.Equal(expected, _groups.Committed());
+    }
+
+    /// <summary>Holds a group that has committed offset 80, and returns its member.</summary>
+    private JoinGroupResponse HoldAndReset(long offset)
+    {
+        Assert.Equal(ErrorCode.None, _groups.Commit(80));
+        var held = ImmutableSortedDictionary<string, string>.Empty.Add("consumption.held", "true");
+        _groups.Image = _groups.Image with { Configs = _groups.Image.Configs.Add(new(ConfigResource.GroupType, GroupName), held) };
+        var member = Result(_groups.BeginJoinNew());
+        Result(_groups.BeginSync(member));
+        Assert.Equal(ErrorCode.None, _groups.Commit(offset));
+        return member;
     }
 
     [Fact]

@@ -2,7 +2,6 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Coordinators.Groups.Modern;
-using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Storage;
@@ -29,7 +28,7 @@ internal static class LoggedState
         nameof(ClassicMember.PendingSync),
         nameof(ClassicMember.Session),
         "PendingMembers",
-        nameof(CommittedOffset.IsFetched),
+        nameof(Group.UnfetchedResets),
         nameof(ModernGroup.Activity),
         nameof(ConsumerGroup.Resolver),
         nameof(ShareGroup.Changes),

@@ -3,7 +3,7 @@ using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Coordinators.Groups.Offsets;
 
-/// <summary>The committed offset of a group for one partition.</summary>
+/// <summary>The committed offset of a group for one partition. Immutable.</summary>
 /// <param name="Offset">The next offset to read.</param>
 /// <param name="LeaderEpoch">The leader epoch of the last record that was read, to detect truncation (KIP-320).</param>
 /// <param name="Metadata">Free text of the client.</param>
@@ -25,9 +25,6 @@ internal sealed record CommittedOffset(
 
     /// <summary>The members' last commit, if an operator has replaced it by this one under a hold; see <see cref="HoldFence"/>.</summary>
     public long? ReplacedUnderHold { get; init; }
-
-    /// <summary>A client has asked for this offset by its partition, as a consumer does before it reads. Not in the log.</summary>
-    public bool IsFetched { get; set; }
 
     public static CommittedOffset From(OffsetCommitValue value, long recordOffset) =>
         new(

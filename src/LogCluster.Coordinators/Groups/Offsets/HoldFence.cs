@@ -8,17 +8,25 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// <code>
 /// while the hold is in effect                always: no member owns a partition
 /// afterwards, for an offset that was set     if the member does not own the partition
-///                                            if it repeats the replaced offset, unless it may have read up to there again
+///     ... forwards                           if it is below that offset
+///     ... backwards                          if it is the replaced one, until a consumer fetches the new one
 /// </code>
-/// The first commit that is not stale ends the fence of its partition. Used for one request.
+/// The first commit that moves the offset ends the fence of its partition. Used for one request.
 /// </summary>
 internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisionBuilder decision)
 {
     private readonly bool _holdsMembers = entry?.Group is { IsEmpty: false } group && group.IsHoldEffective(decision);
     private HashSet<TopicPartition>? _owned;
 
-    /// <summary>The offset that members may still remember, to store with an operator's commit; null unless members are held.</summary>
-    public long? ReplacedIn(TopicPartition id) => _holdsMembers && Find(id) is { } old ? old.ReplacedUnderHold ?? old.Offset : null;
+    /// <summary>Notes a commit that counts, and returns the <see cref="CommittedOffset.ReplacedUnderHold"/> to store with it.</summary>
+    public long? OnCommit(TopicPartition id, long offset)
+    {
+        var old = Find(id);
+        if (!_holdsMembers || old is null)
+            return old?.Offset == offset ? old.ReplacedUnderHold : null;
+        (entry!.Group!.UnfetchedResets ??= []).Add(id);
+        return old.ReplacedUnderHold ?? old.Offset;
+    }
 
     /// <summary>Whether the member's commit of this offset must not count.</summary>
     public bool IsStale(TopicPartition id, long offset)
@@ -27,8 +35,8 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
             return true;
         if (Find(id) is not { ReplacedUnderHold: { } replaced } set || offset == set.Offset)
             return false;
-        var mayHaveReadAgain = set.IsFetched && set.Offset < replaced;
-        return !MayOwn(id) || (offset == replaced && !mayHaveReadAgain);
+        return !MayOwn(id)
+            || (set.Offset >= replaced ? offset < set.Offset : offset == replaced && entry!.Group!.UnfetchedResets?.Contains(id) == true);
     }
 
     private CommittedOffset? Find(TopicPartition id) => entry?.Offsets.Find(id.Topic, id.Partition);

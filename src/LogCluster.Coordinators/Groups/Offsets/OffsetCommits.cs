@@ -45,7 +45,7 @@ internal static class OffsetCommits
             // A stale commit gets no error, because that would end most applications.
             if (!commit.IsAnonymous && fence.IsStale(id, partition.CommittedOffset))
                 return ErrorCode.None;
-            return Commit(request, topic, partition, fence.ReplacedIn(id), decision);
+            return Commit(request, topic, partition, fence.OnCommit(id, partition.CommittedOffset), decision);
         });
     }
 

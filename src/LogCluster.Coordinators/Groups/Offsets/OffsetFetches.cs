@@ -58,7 +58,8 @@ internal static class OffsetFetches
             }
             else if (Entry?.Offsets.Find(topic, partition) is { } committed && !committed.BelongsToOtherTopic(id))
             {
-                committed.IsFetched |= IsByPartition;
+                if (IsByPartition)
+                    Entry.Group?.UnfetchedResets?.Remove(new(topic, partition));
                 result.CommittedOffset = committed.Offset;
                 result.CommittedLeaderEpoch = committed.LeaderEpoch.Value;
                 result.Metadata = committed.Metadata;
