@@ -17,6 +17,9 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     /// <summary>A connection that was idle for this long has to respond within the same time, before a patient request uses it.</summary>
     private static readonly TimeSpan CheckTime = TimeSpan.FromSeconds(1);
 
+    /// <summary>A new leader or controller knows its role long before this time.</summary>
+    private static readonly TimeSpan DenialMax = TimeSpan.FromSeconds(5);
+
     private readonly AsyncLock _connecting = new();
     private volatile BrokerClient? _client;
 
@@ -25,6 +28,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     private PeerAddress _address;
     private volatile bool _isDisposed;
     private long _closedByPeerAt = Never;
+    private long _deniedSince = Never;
 
     /// <summary>Called when the connection broke, from any thread. The next request opens another.</summary>
     public Action? Broken { get; set; }
@@ -129,6 +133,22 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
             return;
         Interlocked.Exchange(ref _attempt, new CancellationTokenSource()).Cancel();
         _client?.Dispose();
+    }
+
+    /// <summary>
+    /// Notes whether the peer has denied the role for which it was called. If it keeps doing so, its name may have led to another node, as
+    /// when pods swap addresses. The connection is then closed, so that the next one looks the name up again.
+    /// </summary>
+    public void NoteRole(bool isDenied)
+    {
+        var since = Volatile.Read(ref _deniedSince);
+        var isOver = isDenied && since != Never && time.GetElapsedTime(since) >= DenialMax;
+        if (!isDenied || isOver)
+            Volatile.Write(ref _deniedSince, Never);
+        else if (since == Never)
+            Volatile.Write(ref _deniedSince, time.GetTimestamp());
+        if (isOver)
+            Disconnect();
     }
 
     public void Dispose()

@@ -42,7 +42,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
         where TResponse : IMessage<TResponse>
     {
         using var response = await CallAsync(controller, request);
-        return errorOf(response.Body) == ErrorCode.NotController ? throw NotActive(controller) : response.Body;
+        return FromActive(controller, response.Body, errorOf(response.Body));
     }
 
     /// <summary>Forwards a client's request in its name.</summary>
@@ -68,7 +68,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
             throw new LeaderUnavailableException(
                 $"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}."
             );
-        return errorOf(answer) == ErrorCode.NotController ? throw NotActive(controller) : answer;
+        return FromActive(controller, answer, errorOf(answer));
     }
 
     private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(NodeId controller, IRequest<TRequest, TResponse> request)
@@ -87,7 +87,19 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
         }
     }
 
-    private static LeaderUnavailableException NotActive(NodeId node) => new($"Node {node} is not the active controller.");
+    private TResponse FromActive<TResponse>(NodeId node, TResponse response, ErrorCode error)
+    {
+        if (error == ErrorCode.NotController)
+            throw NotActive(node);
+        _client.NoteRole(isDenied: false);
+        return response;
+    }
+
+    private LeaderUnavailableException NotActive(NodeId node)
+    {
+        _client.NoteRole(isDenied: true);
+        return new($"Node {node} is not the active controller.");
+    }
 
     public void Dispose() => _client.Dispose();
 }

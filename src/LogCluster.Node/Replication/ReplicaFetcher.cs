@@ -40,9 +40,6 @@ internal sealed partial class ReplicaFetcher(
     /// </summary>
     private static readonly TimeSpan SyncMax = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>A new leader knows its role long before this time.</summary>
-    private static readonly TimeSpan DenialMax = TimeSpan.FromSeconds(5);
-
     private readonly Lock _lock = new();
     private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
     private readonly OffsetMonitor _wakes = new(time);
@@ -55,9 +52,6 @@ internal sealed partial class ReplicaFetcher(
 
     /// <summary>Set from the first failed fetch to the next response.</summary>
     private long? _unreachableSince;
-
-    /// <summary>Since when the source has only denied that it leads the partitions; null after any other result.</summary>
-    private long? _deniedSince;
     private Task? _loop;
 
     public void Start(BackgroundLoops loops, IDialer dialer) =>
@@ -299,7 +293,7 @@ internal sealed partial class ReplicaFetcher(
                 if (_isStopping || !_followed.TryGetValue(key, out var followed))
                     continue;
                 _outdated.Add(key);
-                ReconnectIfDenied(answer.ErrorCode);
+                source.OnResult(answer.ErrorCode);
                 await TryAppendAsync(followed, answer);
                 if (!followed.Partition.IsSynced)
                     _unsynced.Add(followed.Partition);
@@ -307,19 +301,6 @@ internal sealed partial class ReplicaFetcher(
                     await Task.Yield();
             }
         }
-    }
-
-    /// <summary>
-    /// The leader's name may have led to another broker, as when pods swap addresses. A new connection looks it up again.
-    /// </summary>
-    private void ReconnectIfDenied(ErrorCode error)
-    {
-        var isDenial = error is ErrorCode.NotLeaderOrFollower or ErrorCode.UnknownTopicOrPartition or ErrorCode.UnknownTopicId;
-        _deniedSince = isDenial ? _deniedSince ?? time.GetTimestamp() : null;
-        if (_deniedSince is not { } since || time.GetElapsedTime(since) < DenialMax)
-            return;
-        _deniedSince = null;
-        source.Disconnect();
     }
 
     /// <summary>

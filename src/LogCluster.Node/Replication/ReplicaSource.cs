@@ -65,6 +65,10 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         return await client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
     }
 
+    /// <summary>Notes the result of a fetch for one partition; see <see cref="PeerClient.NoteRole"/>.</summary>
+    public void OnResult(ErrorCode error) =>
+        client.NoteRole(isDenied: error is ErrorCode.NotLeaderOrFollower or ErrorCode.UnknownTopicOrPartition or ErrorCode.UnknownTopicId);
+
     /// <summary>The part of a fetch request for one partition.</summary>
     public FetchRequest.FetchPartition Describe(int index, in FollowerPosition position) =>
         new()
