@@ -10,7 +10,7 @@ namespace LogCluster.KafkaApi.Queues;
 /// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
 public static class ShareStateApis
 {
-    public static IReadOnlyList<IApiHandler> Of(IShareStates states, SharePartitionTable queues) =>
+    public static IReadOnlyList<IApiHandler> Of(IShareStates states, Queueing queues) =>
         [
             new InitializeShareGroupStateHandler(states),
             new ReadShareGroupStateHandler(states),
@@ -146,7 +146,7 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
 }
 
 /// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator. See also <see cref="QueueStarter"/>.</summary>
-public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, SharePartitionTable queues)
+public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queueing queues)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
     protected override async ValueTask<ReadShareGroupStateSummaryResponse?> HandleAsync(

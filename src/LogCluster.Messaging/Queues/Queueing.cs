@@ -14,6 +14,11 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
 {
     public ShareGroupService Groups => Services.Groups;
 
+    /// <summary>
+    /// Loads a queue that this node leads, at the request of its <see cref="QueueStarter"/>. The caller gets nothing of it.
+    /// </summary>
+    public void Load(ShareKey key) => Partitions.Load(key);
+
     public async Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
         string groupId,
         IEnumerable<TopicPartition>? asked
