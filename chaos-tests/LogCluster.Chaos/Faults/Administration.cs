@@ -86,25 +86,34 @@ internal static class Administration
                 ).ErrorCode
             ));
 
-    /// <summary>Removes a controller from the quorum. It joins again by itself, and the cluster is not complete before.</summary>
-    public static Fault RemoveVoter(Cluster cluster, Node node) => Change("controller removed", $"{node}", () => RetryAsync(async () =>
+    /// <summary>Removes a controller from the quorum. It joins again at its next start, so the fault ends with a restart.</summary>
+    public static Fault RemoveVoter(Cluster cluster, Node node)
+    {
+        return new("controller removed", $"{node}", TimeSpan.Zero, () => RetryAsync(RemoveAsync), RestartAsync);
+
+        async Task<Core.ErrorCode> RemoveAsync()
+        {
+            var voters = (await Quorum.DescribeAsync(cluster))?.CurrentVoters ?? [];
+            if (voters.Find(voter => voter.ReplicaId == node.Id) is not { } former)
             {
-                var voters = (await Quorum.DescribeAsync(cluster))?.CurrentVoters ?? [];
-                return voters.Find(voter => voter.ReplicaId == node.Id) is { } former
-                    ? (
-                        await Quorum.RequestAsync(
-                            cluster,
-                            new RemoveRaftVoterRequest
-                            {
-                                ClusterId = null,
-                                VoterId = node.Id,
-                                VoterDirectoryId = former.ReplicaDirectoryId,
-                            },
-                            version: 0
-                        )
-                    ).ErrorCode
-                    : Core.ErrorCode.None;
-            }));
+                return Core.ErrorCode.None;
+            }
+
+            var request = new RemoveRaftVoterRequest
+            {
+                ClusterId = null,
+                VoterId = node.Id,
+                VoterDirectoryId = former.ReplicaDirectoryId,
+            };
+            return (await Quorum.RequestAsync(cluster, request, version: 0)).ErrorCode;
+        }
+
+        async Task RestartAsync()
+        {
+            await node.TerminateAsync();
+            await node.StartAsync();
+        }
+    }
 
     private static Fault Change(string name, string target, Func<Task> change) =>
         new(name, target, TimeSpan.Zero, change, () => Task.CompletedTask);
