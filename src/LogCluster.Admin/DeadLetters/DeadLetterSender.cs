@@ -48,7 +48,7 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
             if (await producer.SendOrRefuseAsync() is not { } refusal)
                 return [];
             if (letters is [{ Record: var alone }])
-                return refusal.Error == ErrorCode.MessageTooLarge && await TrySendWithZstdAsync(partition, letters[0])
+                return refusal.Error == ErrorCode.MessageTooLarge && await TryOtherCodecsAsync(partition, letters[0])
                     ? []
                     : [new(alone.Partition, alone.Offset, refusal.Message)];
         }
@@ -57,13 +57,19 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
         return [.. await SendAsync(partition, letters[..half]), .. await SendAsync(partition, letters[half..])];
     }
 
-    /// <summary>Every consumer reads gzip, but zstd also finds repetitions that lie far apart.</summary>
-    private async Task<bool> TrySendWithZstdAsync(TopicPartition partition, DeadLetter letter)
+    /// <summary>
+    /// Sends a letter that is too large with gzip, which makes random data grow and misses repetitions that lie far apart.
+    /// We try zstd last, because some consumers cannot read it.
+    /// </summary>
+    private async Task<bool> TryOtherCodecsAsync(TopicPartition partition, DeadLetter letter) =>
+        await TrySendAsync(partition, letter, CompressionCodec.None) || await TrySendAsync(partition, letter, CompressionCodec.Zstd);
+
+    private async Task<bool> TrySendAsync(TopicPartition partition, DeadLetter letter, CompressionCodec codec)
     {
         using var producer = new PartitionProducer(
             cluster,
             partition,
-            new() { Codec = CompressionCodec.Zstd },
+            new() { Codec = codec },
             await ProducerIdentity.RequestAsync(cluster)
         );
         Append(producer, letter);
