@@ -80,6 +80,19 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
+    public async Task A_dead_letter_that_compression_makes_too_large_goes_back_uncompressed()
+    {
+        // The batch, its record and the position in the header, with too little room for the frame of a codec.
+        const int FixedBytes = 78;
+        var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
+        var limitBytes = FixedBytes + "x-redrive-of".Length + dead.Length;
+        await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes={limitBytes}");
+        await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", "a");
+        await Logctl.LinesAsync($"deadletters redrive {dead} --execute");
+        Assert.Equal(["a"], await Logctl.LinesAsync($"consume {origin}"));
+    }
+
+    [Fact]
     public async Task A_large_or_keyless_dead_letter_stays_and_stops_no_others()
     {
         var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
