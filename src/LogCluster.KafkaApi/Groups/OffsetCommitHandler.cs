@@ -42,28 +42,28 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
     protected override async ValueTask<OffsetCommitResponse?> HandleAsync(OffsetCommitRequest request, RequestContext context)
     {
         var byId = context.Version >= TopicIdVersion;
-        var response = new OffsetCommitResponse();
+        var results = new Results();
         var known = new List<OffsetCommitRequest.OffsetCommitRequestTopic>();
         foreach (var asked in request.Topics)
         {
-            if (Resolve(asked, byId, response) is { } topic)
+            if (Resolve(asked, byId, results) is { } topic)
                 known.Add(topic);
         }
 
         if (known.Count == 0)
-            return response;
+            return results.Response;
         request.Topics = known;
         var committed = await groups.CommitOffsetsAsync(request, context.Version, context.Requester);
         foreach (var topic in committed.Topics)
-            ResultOf(response, topic.Name, topic.TopicId).Partitions.AddRange(topic.Partitions);
-        return response;
+            results.Of(topic.Name, topic.TopicId).Partitions.AddRange(topic.Partitions);
+        return results.Response;
     }
 
     /// <summary>The topic with name, id and existing partitions; null if none exists. The others get their errors here.</summary>
     private OffsetCommitRequest.OffsetCommitRequestTopic? Resolve(
         OffsetCommitRequest.OffsetCommitRequestTopic asked,
         bool byId,
-        OffsetCommitResponse response
+        Results results
     )
     {
         var image = metadata.Current;
@@ -79,7 +79,8 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
             }
 
             var error = topic is null ? unknownTopic : ErrorCode.UnknownTopicOrPartition;
-            ResultOf(response, topic?.Name ?? asked.Name, topic?.Id ?? asked.TopicId)
+            results
+                .Of(topic?.Name ?? asked.Name, topic?.Id ?? asked.TopicId)
                 .Partitions.Add(new() { PartitionIndex = partition.PartitionIndex, ErrorCode = error });
         }
 
@@ -93,10 +94,18 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
             };
     }
 
-    private static OffsetCommitResponse.OffsetCommitResponseTopic ResultOf(OffsetCommitResponse response, string name, Uuid id)
+    /// <summary>A response with one entry for each topic. A request may name many thousands, so it finds them by an index.</summary>
+    private sealed class Results
     {
-        if (response.Topics.Find(topic => topic.Name == name && topic.TopicId == id) is not { } answer)
-            response.Topics.Add(answer = new() { Name = name, TopicId = id });
-        return answer;
+        private readonly Dictionary<(string Name, Uuid Id), OffsetCommitResponse.OffsetCommitResponseTopic> _byTopic = [];
+
+        public OffsetCommitResponse Response { get; } = new();
+
+        public OffsetCommitResponse.OffsetCommitResponseTopic Of(string name, Uuid id)
+        {
+            if (!_byTopic.TryGetValue((name, id), out var result))
+                Response.Topics.Add(_byTopic[(name, id)] = result = new() { Name = name, TopicId = id });
+            return result;
+        }
     }
 }

@@ -63,7 +63,12 @@ public sealed class MetadataHandler(
                     .Topics.Values.Where(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)))
                     .Select(topic => Describe(image, topic)),
             ]
-            : [.. wanted.DistinctBy(topic => (topic.Name, topic.TopicId)).Select(topic => Find(image, topic, failures, context))];
+            :
+            [
+                .. wanted
+                    .DistinctBy(topic => (topic.TopicId.IsZero ? topic.Name : null, topic.TopicId))
+                    .Select(topic => Find(image, topic, failures, context)),
+            ];
         foreach (
             var topic in response.Topics.Where(topic =>
                 request.IncludeTopicAuthorizedOperations && topic.ErrorCode != ErrorCode.TopicAuthorizationFailed

@@ -36,6 +36,18 @@ public sealed class MetadataVersionsTests
         });
     }
 
+    [Fact]
+    public void A_topic_id_is_described_once_whatever_names_stand_beside_it()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            var (id, request) = (await connection.CreateTopicAsync("a"), Ask("x", "y"));
+            request.Topics!.ForEach(topic => topic.TopicId = id);
+            Assert.Equal("a", Assert.Single((await connection.CallAsync(request, version: 12)).Topics).Name);
+        });
+    }
+
     [Theory]
     [ReleasedVersions(ApiKey.Metadata)]
     public void Unknown_topics_are_created_if_the_client_allows_it(short version)
