@@ -55,6 +55,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
         Parts = new(services, coordinator, queues);
         _starter = new(coordinator, queues, services);
+        coordinator.Replaced = _starter.OnReplaced;
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 

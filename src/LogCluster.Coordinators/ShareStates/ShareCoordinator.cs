@@ -30,6 +30,9 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
         set => _shards.PartitionCount = value;
     }
 
+    /// <summary>Learns of each state that may have been reset or deleted.</summary>
+    public Action<ShareKey>? Replaced { get; set; }
+
     /// <summary>Lets the simulator look at the shards that this node leads.</summary>
     internal IEnumerable<Shard<ShareStateMachine>> Shards => _shards.All;
 
@@ -42,7 +45,7 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     public Task StopAsync() => _shards.StopAsync();
 
     public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
-        RunAsync(key, stateEpoch, machine => machine.Initialize(key, stateEpoch, startOffset), error => error);
+        ReplaceAsync(key, stateEpoch, machine => machine.Initialize(key, stateEpoch, startOffset));
 
     public Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch) =>
         RunAsync(key, leaderEpoch, machine => machine.Read(key, leaderEpoch), error => (error, ShareState.None));
@@ -53,7 +56,7 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) =>
         RunAsync(key, epoch: 0, machine => machine.Summarize(key), error => (error, ShareState.None), mayWrite: false);
 
-    public Task<ErrorCode> DeleteAsync(ShareKey key) => RunAsync(key, epoch: 0, machine => machine.Delete(key), error => error);
+    public Task<ErrorCode> DeleteAsync(ShareKey key) => ReplaceAsync(key, epoch: 0, machine => machine.Delete(key));
 
     /// <summary>The queues that wait for their leaders to load them, as a list for each shard; null for one that is not ready.</summary>
     public async Task<List<List<ShareKey>?>> FindUnloadedAsync() =>
@@ -62,6 +65,24 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
                 _shards.RunAsync<List<ShareKey>?>(shard, (machine, _) => machine.FindUnloaded(), _ => null, _timeout, mayWrite: false)
             )
             .InOrderAsync();
+
+    private async Task<ErrorCode> ReplaceAsync(ShareKey key, int epoch, Func<ShareStateMachine, Decision<ErrorCode>> command)
+    {
+        var hasExisted = false;
+        var result = await RunAsync(
+            key,
+            epoch,
+            machine =>
+            {
+                hasExisted = machine.States.ContainsKey(key);
+                return command(machine);
+            },
+            error => error
+        );
+        if (hasExisted)
+            Replaced?.Invoke(key);
+        return result;
+    }
 
     private Task<T> RunAsync<T>(
         ShareKey key,

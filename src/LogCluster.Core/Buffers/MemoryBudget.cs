@@ -25,6 +25,8 @@ public sealed class MemoryBudget(string name, long limitBytes)
 
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
+    public long FreeBytes => Math.Max(0, LimitBytes - UsedBytes);
+
     /// <summary>The bytes that callers wait for, at least 1 for each of them. So it is 0 unless the budget is exhausted.</summary>
     public long AwaitedBytes => Volatile.Read(ref _awaitedBytes);
 
@@ -52,6 +54,9 @@ public sealed class MemoryBudget(string name, long limitBytes)
 
     /// <summary>Returns the budget that granted the bytes at once, this one or its <see cref="Spare"/>; null if neither could.</summary>
     public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);
+
+    /// <summary>Counts bytes that are in use already, even beyond the limit. Their owner adapts to <see cref="FreeBytes"/>.</summary>
+    public void Charge(long bytes) => Interlocked.Add(ref _usedBytes, bytes);
 
     private async ValueTask WaitAsync(Waiter waiter, CancellationToken cancellation)
     {
@@ -126,5 +131,21 @@ public sealed class MemoryBudget(string name, long limitBytes)
         public long HeldBytes { get; } = heldBytes;
 
         public TaskCompletionSource Granted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}
+
+/// <summary>The part of a budget that one owner uses, which measures its memory instead of waiting for it. Not thread-safe.</summary>
+public sealed class MemoryCharge(MemoryBudget budget)
+{
+    public long Bytes { get; private set; }
+
+    /// <summary>Replaces the charged bytes. The owner sets 0 when it ends.</summary>
+    public void Set(long bytes)
+    {
+        if (bytes > Bytes)
+            budget.Charge(bytes - Bytes);
+        else if (bytes < Bytes)
+            budget.Release(Bytes - bytes);
+        Bytes = bytes;
     }
 }

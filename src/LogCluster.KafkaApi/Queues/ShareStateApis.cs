@@ -154,10 +154,11 @@ public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queue
         RequestContext context
     )
     {
-        if (!request.LoadsQueues)
+        if (!request.LoadsQueues && !request.VerifiesQueues)
             return await base.HandleAsync(request, context);
+        Action<ShareKey> act = request.LoadsQueues ? queues.Load : queues.Verify;
         foreach (var topic in request.Topics)
-            topic.Partitions.ForEach(data => queues.Load(new(request.GroupId, new(topic.TopicId, data.Partition))));
+            topic.Partitions.ForEach(data => act(new(request.GroupId, new(topic.TopicId, data.Partition))));
         return new();
     }
 

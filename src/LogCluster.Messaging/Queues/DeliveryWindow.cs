@@ -30,7 +30,14 @@ namespace LogCluster.Messaging.Queues;
 public sealed class DeliveryWindow
 {
     /// <summary>Keeps a snapshot of the state below a megabyte, which Kafka's coordinators can write too.</summary>
-    internal static int OpenRecordsMax => Knob.Of(20_000, min: 16);
+    internal static int OpenRecordsMax => Knob.Of(20_000, min: OpenRecordsMin);
+
+    /// <summary>A window may always hold so many records, so that every queue goes on when memory is short.</summary>
+    internal const int OpenRecordsMin = 16;
+
+    /// <summary>The memory of an open record, with its places in the collections below.</summary>
+    internal const int OpenRecordBytes = 250;
+    private const int RangeBytes = 24;
 
     private readonly QueueRules _rules;
     private readonly IQueueObserver _observer;
@@ -44,7 +51,7 @@ public sealed class DeliveryWindow
     /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
     private readonly List<Acquisition> _locks = [];
 
-    /// <summary>The states that a former leader has stored for records from <see cref="EndOffset"/> on.</summary>
+    /// <summary>The states that a former leader or a shrink has left for records from <see cref="EndOffset"/> on.</summary>
     private readonly StateRanges _ahead = new();
 
     /// <summary>The members that hold records of <see cref="_ahead"/>, by offset. Empty unless keys are ordered.</summary>
@@ -53,6 +60,9 @@ public sealed class DeliveryWindow
     private long _monotonicMs;
     private long _wallClockMs;
     private long _logStartOffset;
+
+    /// <summary>The highest end before a <see cref="Shrink"/>. The records that come back from below it wait for no timer.</summary>
+    private long _shrunkFromOffset;
 
     public DeliveryWindow(ShareState stored, QueueSettings settings, QueueRules rules, IQueueObserver observer)
     {
@@ -75,7 +85,7 @@ public sealed class DeliveryWindow
     public long EndOffset { get; private set; }
 
     /// <summary>No record from this offset on has a state.</summary>
-    public long KnownEndOffset => _ahead.All is [.., var last] ? last.Last + 1 : EndOffset;
+    public long KnownEndOffset => Math.Max(_shrunkFromOffset, _ahead.All is [.., var last] ? last.Last + 1 : EndOffset);
 
     public OpenRecord? Oldest => _open.First?.Value;
 
@@ -94,12 +104,19 @@ public sealed class DeliveryWindow
     /// <summary>The records that wait for their dead letters, by offset.</summary>
     public IReadOnlyCollection<OpenRecord> Archiving => _archiving.Values;
 
-    public bool IsFull => _open.Count >= OpenRecordsMax;
+    /// <summary>The number of open records at which it admits no more.</summary>
+    public int Capacity { get; set; } = OpenRecordsMax;
+
+    /// <summary>An estimate of the memory for its records.</summary>
+    public long SizeBytes => ((long)_open.Count * OpenRecordBytes) + ((long)_ahead.All.Count * RangeBytes);
+
+    public bool IsFull => _open.Count >= Capacity;
 
     /// <summary>There is room for enough records to be worth a read of the log.</summary>
-    public bool HasRoom => _open.Count <= OpenRecordsMax - (OpenRecordsMax / 16);
+    public bool HasRoom => _open.Count <= Capacity - Math.Max(Capacity / 16, OpenRecordsMin / 2);
 
-    public bool HasStoredAhead => _ahead.All.Count > 0;
+    /// <summary>A former leader knew records that this one has not read. They may have locks, back-offs or dead letters.</summary>
+    public bool HasStoredAhead => _ahead.All.Count > 0 && EndOffset >= _shrunkFromOffset;
 
     public bool HasChanges => _changes.Count > 0;
 
@@ -109,6 +126,9 @@ public sealed class DeliveryWindow
             _locks is [var first, ..] ? first.EndMs : long.MaxValue,
             _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue
         );
+
+    /// <summary>When the next available record expires, on the wall clock.</summary>
+    public long NextExpiryMs => _available.TryPeek(out var record, out _) ? record.ExpiresAtMs : long.MaxValue;
 
     /// <summary>Returns the changes since the last call, to be stored.</summary>
     public IReadOnlyList<StateRange> TakeChanges()
@@ -185,8 +205,60 @@ public sealed class DeliveryWindow
         }
         if (holder is not null && record.KeyHash is not null)
             Inherit(record, holder);
+        else if (record.Offset < _shrunkFromOffset)
+            Offer(record, afterMs: 0);
         else
             Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+    }
+
+    /// <summary>
+    /// Frees the memory of the last records, as far as they only wait for a member or for their key. The end moves back, and their states
+    /// become ranges, so they come back as they were. The first available record stays, because it expires next.
+    /// </summary>
+    public void Shrink()
+    {
+        var dropped = new Stack<StateRange>();
+        while (
+            _available.TryPeek(out var first, out _)
+            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
+            && last != first
+        )
+        {
+            if (last.Offset + 1 < EndOffset)
+                dropped.Push(new(last.Offset + 1, EndOffset - 1, DeliveryState.Archived, 0));
+            if (last.DeliveryCount > 0)
+                dropped.Push(new(last.Offset, last.Offset, DeliveryState.Available, last.DeliveryCount));
+            _shrunkFromOffset = Math.Max(_shrunkFromOffset, EndOffset);
+            EndOffset = last.Offset;
+            _open.RemoveLast();
+        }
+        foreach (var range in dropped)
+            _ahead.Merge(range);
+        if (_byOffset.Count > _open.Count)
+            Reindex();
+        _byOffset.TrimExcess();
+        _lastOfKey.TrimExcess();
+        _available.TrimExcess();
+        _backingOff.TrimExcess();
+        _changes.TrimExcess();
+    }
+
+    private void Reindex()
+    {
+        _byOffset.Clear();
+        _lastOfKey.Clear();
+        _available.Clear();
+        for (var link = _open.First; link is not null; link = link.Next)
+        {
+            var record = link.Value;
+            _byOffset.Add(record.Offset, link);
+            if (record.NextOfKey?.Offset >= EndOffset)
+                record.NextOfKey = null;
+            if (record is { KeyHash: { } key, State: not RecordState.Archiving })
+                _lastOfKey[key] = record;
+            if (record.State == RecordState.Available)
+                _available.Enqueue(record, record.Offset);
+        }
     }
 
     private void Inherit(OpenRecord record, string memberId)

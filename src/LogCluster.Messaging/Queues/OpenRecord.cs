@@ -72,8 +72,11 @@ public enum RecordState
     Done,
 }
 
-/// <summary>The batch of a record. Consumers get whole batches, and the offsets that they may use.</summary>
-public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes, long TimestampMs);
+/// <summary>The batch of a record. Consumers get batches or their excerpts, and the offsets that they may use.</summary>
+public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes, long TimestampMs)
+{
+    public long OffsetCount => NextOffset - BaseOffset;
+}
 
 /// <summary>Why a group gives up a record. The numbers are stored.</summary>
 public enum DeathReason : sbyte

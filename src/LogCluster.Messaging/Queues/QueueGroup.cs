@@ -32,7 +32,12 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
             var image = services.Image;
             var known = _known;
             if (known?.ImageOffset != image.NextOffset)
-                _known = known = new(image.NextOffset, QueueSettings.Of(id, services.Config, image));
+            {
+                // Most changes of the metadata concern other groups, and a comparison is cheaper than parsing.
+                (object, object, object) inputs = (image.ConfigsOf(new(ConfigResource.GroupType, id)), image.Features, services.Config);
+                var settings = known is not null && inputs == known.Inputs ? known.Settings : QueueSettings.Of(id, services.Config, image);
+                _known = known = new(image.NextOffset, inputs, settings);
+            }
             return known.Settings;
         }
     }
@@ -72,7 +77,7 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
     )]
     private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
 
-    private sealed record KnownSettings(long ImageOffset, QueueSettings Settings);
+    private sealed record KnownSettings(long ImageOffset, (object Group, object Features, object Node) Inputs, QueueSettings Settings);
 }
 
 /// <summary>The parts of a node that its queues use. Thread-safe.</summary>
@@ -89,6 +94,8 @@ public sealed record QueueServices(
     QueueRules Rules
 )
 {
+    public BatchExcerpts Excerpts { get; } = new(Runtime.Budgets.Queues, Runtime.Time);
+
     /// <summary>Creates dead-letter topics; null until the broker can reach a controller.</summary>
     public TopicCreator? Topics { get; set; }
 

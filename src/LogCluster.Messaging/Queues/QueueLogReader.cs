@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
@@ -13,12 +14,17 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
-public sealed class QueueLogReader(Partition partition)
+public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
 {
     /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
     private const int InflatedCopyBytesMax = 16 << 20;
 
     private static int ScanBytes => Knob.Of(128 << 10);
+
+    private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
+
+    /// <summary>The last batch that a scan did not have to look into. A small window gets the rest of it without another read.</summary>
+    private SourceBatch? _uniform;
 
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
 
@@ -35,10 +41,15 @@ public sealed class QueueLogReader(Partition partition)
         return reset == "earliest" ? partition.Log.LogStartOffset : latest;
     }
 
-    /// <summary>Admits the next batches to the window. Returns the errors of a consumer's read.</summary>
-    /// <param name="readsAhead">False stops at the first batch that a member could get, which saves memory.</param>
-    public ErrorCode Scan(DeliveryWindow window, bool readsAhead)
+    /// <summary>Admits the next batches to the window, under its lock. Returns the errors of a consumer's read.</summary>
+    /// <param name="wanted">It stops after the batch that makes so many records available.</param>
+    public ErrorCode Scan(DeliveryWindow window, int wanted)
     {
+        if (window.EndOffset >= _uniform?.BaseOffset && window.EndOffset < _uniform.NextOffset)
+        {
+            AdmitRest(_uniform, window);
+            return ErrorCode.None;
+        }
         var read = partition.Reading.Read(
             window.EndOffset,
             LeaderEpoch.None,
@@ -55,7 +66,7 @@ public sealed class QueueLogReader(Partition partition)
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             var header = batch.Header;
-            if (window.IsFull || (!readsAhead && window is { AvailableCount: > 0, HasStoredAhead: false }))
+            if (window.IsFull || (window.AvailableCount >= wanted && !window.HasStoredAhead))
                 break;
             if (!batch.IsCrcValid())
             {
@@ -72,7 +83,7 @@ public sealed class QueueLogReader(Partition partition)
     }
 
     /// <summary>Looks into a batch only if the group needs its keys or times, or compaction has removed records from it.</summary>
-    private static void Admit(in RecordBatchView batch, DeliveryWindow window)
+    private void Admit(in RecordBatchView batch, DeliveryWindow window)
     {
         var header = batch.Header;
         var settings = window.Settings.Scan;
@@ -98,7 +109,16 @@ public sealed class QueueLogReader(Partition partition)
             if (records.Fault == RecordFault.None)
                 window.SkipTo(header.NextOffset, LossReason.Compaction);
         }
-        while (window.EndOffset < header.NextOffset && !window.IsFull)
+        else
+        {
+            _uniform = source;
+        }
+        AdmitRest(source, window);
+    }
+
+    private static void AdmitRest(SourceBatch source, DeliveryWindow window)
+    {
+        while (window.EndOffset < source.NextOffset && !window.IsFull)
             window.Admit(new(window.EndOffset, source));
     }
 
@@ -118,12 +138,38 @@ public sealed class QueueLogReader(Partition partition)
 
     /// <summary>
     /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
-    /// which archives them.
+    /// which archives them. If the records are less than half of their batches, the member gets excerpts instead.
     /// </summary>
     public RecordData? Read(Acquisition acquisition)
     {
-        var slices = new List<LogSlice>();
+        try
+        {
+            var usedBytes = acquisition.Records.Sum(record => (double)record.Batch.SizeBytes / record.Batch.OffsetCount);
+            if (2 * usedBytes < acquisition.SizeBytes && ReadExcerpts(acquisition) is { } few)
+                return few;
+            return ReadWhole(acquisition);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
 
+    /// <summary>Null if a batch has no excerpt, or if the excerpts are larger than the compressed batches.</summary>
+    private byte[]? ReadExcerpts(Acquisition acquisition)
+    {
+        var joined = new ArrayBufferWriter<byte>();
+        foreach (var records in acquisition.Records.GroupBy(record => record.Batch.BaseOffset, record => record.Offset))
+        {
+            if (!excerpts.TryWrite(partition, _epoch, records.Key, [.. records], joined) || joined.WrittenCount > acquisition.SizeBytes)
+                return null;
+        }
+        return joined.WrittenSpan.ToArray();
+    }
+
+    private RecordData? ReadWhole(Acquisition acquisition)
+    {
+        var slices = new List<LogSlice>();
         try
         {
             foreach (var (first, end) in RunsOf(acquisition))
@@ -140,10 +186,6 @@ public sealed class QueueLogReader(Partition partition)
                 }
             }
             return TakeJoined(slices);
-        }
-        catch (IOException)
-        {
-            return null;
         }
         finally
         {

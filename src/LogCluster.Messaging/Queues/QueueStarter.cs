@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -7,7 +8,8 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// Has new leaders load their queues, so that expiry, dead letters and metrics wait for no fetch. A leader does not know which groups read
-/// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch. Thread-safe.
+/// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch.
+/// It also notifies leaders of states that were reset or deleted, because a queue at rest does not ask. Thread-safe.
 /// </summary>
 public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services)
 {
@@ -18,9 +20,16 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(30);
 
     private readonly OffsetMonitor _changes = new(services.Time);
+    private readonly ConcurrentQueue<ShareKey> _replaced = [];
 
     /// <summary>Call it when a partition may have another leader.</summary>
     public void Wake() => _changes.Advance(_changes.Current + 1);
+
+    public void OnReplaced(ShareKey key)
+    {
+        _replaced.Enqueue(key);
+        Wake();
+    }
 
     public void Stop() => _changes.Close();
 
@@ -36,11 +45,8 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
                 return;
             seen = _changes.Current;
             var shards = await coordinator.FindUnloadedAsync();
-            await shards
-                .SelectMany(keys => keys ?? [])
-                .GroupBy(key => (key.GroupId, key.Partition.TopicId), key => key.Partition.Partition)
-                .Select(same => AskLeadersAsync(same.Key.GroupId, same.Key.TopicId, same))
-                .InOrderAsync();
+            await AskLeadersAsync(TakeReplaced(), loads: false);
+            await AskLeadersAsync(shards.SelectMany(keys => keys ?? []), loads: true);
             if (shards.TrueForAll(keys => keys is []))
                 pause = Timeout.InfiniteTimeSpan;
             else
@@ -48,13 +54,27 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
         }
     }
 
+    private IEnumerable<ShareKey> TakeReplaced()
+    {
+        while (_replaced.TryDequeue(out var key))
+            yield return key;
+    }
+
+    /// <param name="loads">False only has the queues that are loaded verify their states.</param>
+    private async Task AskLeadersAsync(IEnumerable<ShareKey> keys, bool loads) =>
+        await keys.Distinct()
+            .GroupBy(key => (key.GroupId, key.Partition.TopicId), key => key.Partition.Partition)
+            .Select(same => AskLeadersAsync(same.Key.GroupId, same.Key.TopicId, same, loads))
+            .InOrderAsync();
+
     /// <summary>Returns the partitions whose leaders were reached.</summary>
-    private Task<List<TopicPartition>> AskLeadersAsync(string groupId, Uuid topicId, IEnumerable<int> partitions) =>
+    private Task<List<TopicPartition>> AskLeadersAsync(string groupId, Uuid topicId, IEnumerable<int> partitions, bool loads) =>
         services.Router.CallAsync(
             services.Image.FindTopic(topicId) is { } topic ? partitions.Select(index => new TopicPartition(topic.Name, index)) : [],
             led =>
             {
-                led.ForEach(id => queues.Load(new(groupId, new(topicId, id.Partition))));
+                Action<ShareKey> act = loads ? queues.Load : queues.Verify;
+                led.ForEach(id => act(new(groupId, new(topicId, id.Partition))));
                 return Task.FromResult(led);
             },
             async (leader, led) =>
@@ -63,7 +83,8 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
                 var request = new ReadShareGroupStateSummaryRequest
                 {
                     GroupId = groupId,
-                    LoadsQueues = true,
+                    LoadsQueues = loads,
+                    VerifiesQueues = !loads,
                     Topics = [new() { TopicId = topicId, Partitions = asked }],
                 };
                 using var response = await services.Router.SendAsync(leader, request, version: 1);

@@ -19,6 +19,9 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// </summary>
     public void Load(ShareKey key) => Partitions.Load(key);
 
+    /// <inheritdoc cref="SharePartitionTable.Verify"/>
+    public void Verify(ShareKey key) => Partitions.Verify(key);
+
     public async Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
         string groupId,
         IEnumerable<TopicPartition>? asked

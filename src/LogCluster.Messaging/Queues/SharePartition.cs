@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
@@ -19,15 +20,31 @@ namespace LogCluster.Messaging.Queues;
 /// The loop also times the broker. If it comes late, because the process stood still or a write hung, then members could not acknowledge
 /// either, and their locks are excused.
 /// </para>
+/// <para>
+/// A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens. A window may
+/// grow to the size of the memory that is still free in the node's budget. So busy queues converge on equal parts, and leave one over
+/// (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches").
+/// </para>
 /// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
 public sealed class SharePartition(QueueGroup group, Partition partition, QueueServices services)
 {
-    /// <summary>An idle queue looks this often for expired and deleted records, and for a change of its settings.</summary>
+    /// <summary>A busy queue looks this often for expired records. One that rests does so no more often.</summary>
     private const int TickMs = 1_000;
 
-    /// <summary>An idle queue asks this often whether its state still exists.</summary>
+    private const int RestAfterMs = 3_000;
+
+    /// <summary>A queue whose members fetch in vain asks this often whether its state still exists.</summary>
     private const int VerifyIntervalMs = 30_000;
+
+    /// <summary>One without members relies on its coordinator to say so. But that notice may be lost, and Kafka sends none.</summary>
+    private const int SleepMsMax = 3_600_000;
+
+    /// <summary>The memory of a loaded queue without records, with its loops and its part of a group.</summary>
+    private const int EmptyBytes = 5_000;
+
+    /// <summary>A scan stops at so many available records, unless a member wants more.</summary>
+    private const int ReadAheadRecords = 1_000;
 
     /// <summary>Limits the time under the lock when the log has nothing but aborted or expired records.</summary>
     private const int ScansPerCallMax = 16;
@@ -44,8 +61,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
     private readonly long _createdAt = services.Time.GetTimestamp();
 
-    /// <summary>Advances when the loop should look for changes.</summary>
-    private readonly OffsetMonitor _wakes = new(services.Time);
+    private readonly PartitionWatch _watch = new(partition, services.Time);
+    private readonly MemoryCharge _memory = new(services.Runtime.Budgets.Queues);
 
     /// <summary>The number of completed writes.</summary>
     private readonly OffsetMonitor _stored = new(services.Time);
@@ -62,6 +79,10 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>When the loop writes even without a change, to learn whether it is fenced.</summary>
     private long _verifyAtMs;
 
+    /// <summary>When the last round of the loop began.</summary>
+    private long _roundMs;
+    private volatile QueueSettings? _roundSettings;
+
     /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
     private long _loopDueMs;
 
@@ -71,8 +92,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
     private bool _hasWaitingFetches;
 
-    /// <summary>A member has fetched from this leader, so it pays to read ahead.</summary>
-    private bool _wasFetched;
+    /// <summary>When it rests, unless a member gets records before.</summary>
+    private long _restAtMs;
 
     public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
 
@@ -89,7 +110,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     public Partition Source => partition;
 
-    public QueueLogReader Log { get; } = new(partition);
+    public QueueLogReader Log { get; } = new(partition, services.Excerpts);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
     public OffsetMonitor Offers { get; } = new(services.Time);
@@ -105,16 +126,15 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public async Task RunAsync()
     {
         var error = await LoadAsync();
-        while (error == ErrorCode.None && !IsClosed && !Use(MustReload))
+        for (_watch.Mark(); error == ErrorCode.None && !IsClosed && !Use(MustReload); _watch.Mark())
         {
-            var wakes = _wakes.Current;
             var change = Use(NextChange);
             if (Use(window => window.Archiving.Count > 0 || InFlight is not null))
                 DeadLettersPending.Advance(DeadLettersPending.Current + 1);
             if (change is not null)
                 error = await WriteAsync(change);
             else
-                await _wakes.WaitForAsync(wakes + 1, Use(ScheduleLoop));
+                await _watch.WaitAsync(Use(ScheduleLoop), Use(WaitsForRecords));
         }
         var hasCoordinator = services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
         NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || MayPass(error));
@@ -125,13 +145,25 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public void Close()
     {
         _stored.Close();
-        _wakes.Close();
+        _watch.Close();
         Offers.Close();
         DeadLettersPending.Close();
+        lock (_lock)
+            _memory.Set(0);
     }
 
+    /// <summary>Wakes the loop if the group has other settings than in its last round.</summary>
+    public void FollowSettings()
+    {
+        if (!ReferenceEquals(_roundSettings, group.Settings))
+            Wake();
+    }
+
+    /// <summary>Has the loop look for work, as after a step of the wall clock.</summary>
+    public void Wake() => _watch.Wake();
+
     /// <summary>Waits for a time, or until the share partition closes.</summary>
-    public async Task PauseAsync(TimeSpan pause) => await _stored.WaitForAsync(long.MaxValue, pause);
+    public Task PauseAsync(TimeSpan pause) => _watch.PauseAsync(pause);
 
     /// <summary>Locks records for a member, unless the state is being loaded. They may leave only after <see cref="StoreAsync"/>.</summary>
     public (ErrorCode Error, Acquisition? Taken) Acquire(string memberId, AcquireLimits limits)
@@ -140,18 +172,22 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             var error = ErrorCode.None;
             var hasMoved = false;
-            _wasFetched = true;
             var taken = Use(window =>
             {
                 var endOffset = window.EndOffset;
-                error = Fill(window, Math.Min(limits.Records, window.Settings.LocksMax));
+                error = Fill(window, Math.Min(limits.Records, window.Settings.LocksMax), readsAhead: true);
                 hasMoved = window.EndOffset > endOffset;
                 return IsOutdated(window) ? null : window.Acquire(memberId, limits);
             });
             Invariant.Check(taken is null || (taken.MemberId == memberId && taken.HeldCount == taken.Records.Count));
             _hasWaitingFetches |= taken is null;
+            if (taken is not null || hasMoved)
+            {
+                _restAtMs = MonotonicMs + RestAfterMs;
+                _loopDueMs = Math.Min(_loopDueMs, MonotonicMs + TickMs);
+            }
             // The loop stores the skipped records, and wakes this fetch if there are more.
-            if (taken is null && hasMoved)
+            if (taken is null && (hasMoved || MonotonicMs >= _verifyAtMs))
                 Wake();
             return (taken is null ? error : ErrorCode.None, taken);
         }
@@ -275,9 +311,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private ShareState? NextChange(DeliveryWindow window)
     {
         Invariant.Check(_lock.IsHeldByCurrentThread);
-        _loopDueMs = MonotonicMs;
+        _loopDueMs = _roundMs = MonotonicMs;
+        _roundSettings = window.Settings;
         // Finds expired and dead records, and the age of the oldest, without any fetch.
-        _ = Fill(window, wanted: 1);
+        _ = Fill(window, wanted: 1, readsAhead: !IsResting(window));
+        if (IsResting(window) && !MustScan(window, wanted: 1))
+            window.Shrink();
         var last = _written.Notes!;
         var waitReason = window.Archiving.Count > 0 ? WaitReason ?? "" : "";
         var isSame =
@@ -286,6 +325,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             && last.WaitReason == waitReason
             && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
                 == (window.AcquiredCount, window.WaitingCount, window.DeadCount, InFlight);
+        _written = _written.Ranges.Count > 0 ? _written with { Ranges = [] } : _written;
         if (isSame && MonotonicMs < _verifyAtMs)
             return null;
         Invariant.Check(_stored.Current == _writeCount);
@@ -331,21 +371,17 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
 
     /// <summary>Reads the log into the window until so many records are available, and it has all that a former leader knew.</summary>
-    private ErrorCode Fill(DeliveryWindow window, int wanted)
+    private ErrorCode Fill(DeliveryWindow window, int wanted, bool readsAhead)
     {
         var error = ErrorCode.None;
+        var affordable = services.Runtime.Budgets.Queues.FreeBytes / DeliveryWindow.OpenRecordBytes;
+        var useful = readsAhead || window.HasStoredAhead ? affordable : Math.Min(affordable, ReadAheadRecords);
+        window.Capacity = (int)Math.Clamp(useful, DeliveryWindow.OpenRecordsMin, DeliveryWindow.OpenRecordsMax);
         try
         {
-            for (
-                var i = 0;
-                i < ScansPerCallMax
-                    && error == ErrorCode.None
-                    && (window.AvailableCount < wanted || window.HasStoredAhead)
-                    && CanScan(window);
-                i++
-            )
+            for (var i = 0; i < ScansPerCallMax && error == ErrorCode.None && MustScan(window, wanted); i++)
             {
-                error = Log.Scan(window, readsAhead: _wasFetched);
+                error = Log.Scan(window, readsAhead ? Math.Max(wanted, ReadAheadRecords) : wanted);
                 Advance(window);
             }
             return error;
@@ -365,12 +401,21 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
     private TimeSpan ScheduleLoop(DeliveryWindow window)
     {
-        var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs);
+        long sleepMsMax = window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs;
+        if (IsResting(window) && !MustScan(window, wanted: 1))
+            sleepMsMax = Math.Clamp(window.NextExpiryMs - services.Runtime.WallClockMs, TickMs, SleepMsMax);
+        var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, sleepMsMax);
         _loopDueMs = MonotonicMs + sleepMs;
         return TimeSpan.FromMilliseconds(sleepMs);
     }
 
-    private bool CanScan(DeliveryWindow window) => window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
+    /// <summary>Judged at the start of the loop's round, so that it shrinks the window before it sleeps.</summary>
+    private bool IsResting(DeliveryWindow window) => window.AcquiredCount == 0 && _roundMs >= _restAtMs;
+
+    private bool WaitsForRecords(DeliveryWindow window) => IsResting(window) && window is { AvailableCount: 0, HasRoom: true };
+
+    private bool MustScan(DeliveryWindow window, int wanted) =>
+        (window.AvailableCount < wanted || window.HasStoredAhead) && window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
 
     private void Advance(DeliveryWindow window)
     {
@@ -391,8 +436,13 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             // An outdated window waits for its locks to end, so a renewal would stall all other workers.
             var settings = group.Settings;
             window.Settings = settings.Scan == window.Settings.Scan ? settings : window.Settings with { AllowsRenewal = false };
+            var shape = (window.AvailableCount, window.AcquiredCount);
             Advance(window);
+            // The loop may be about to sleep, and would miss the end of a lock or a back-off.
+            if (shape != (window.AvailableCount, window.AcquiredCount))
+                Wake();
             var result = use(window);
+            _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes);
             if (_hasWaitingFetches && window.AvailableCount > 0 && window.AcquiredCount < window.Settings.LocksMax)
             {
                 _hasWaitingFetches = false;
@@ -410,12 +460,6 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             return true;
         });
         Wake();
-    }
-
-    private void Wake()
-    {
-        lock (_lock)
-            _wakes.Advance(_wakes.Current + 1);
     }
 }
 

@@ -9,12 +9,15 @@ namespace LogCluster.Messaging.Queues;
 /// <summary>The share partitions that this node leads. A fetch or the <see cref="QueueStarter"/> loads one. Thread-safe.</summary>
 public sealed class SharePartitionTable(PartitionTable partitions, QueueServices services)
 {
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Dictionary<TopicIdPartition, SharePartition>> _byGroup = new(StringComparer.Ordinal);
 
     /// <summary>The same share partitions by their keys, so that a fetch finds an open one without the lock.</summary>
     private readonly ConcurrentDictionary<ShareKey, SharePartition> _byKey = new();
     private bool _isStopped;
+    private bool _isWatching;
 
     internal List<SharePartition> All
     {
@@ -33,6 +36,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
 
     /// <summary>Begins to load a share partition, unless it is loaded or this node does not lead it.</summary>
     public void Load(ShareKey key) => _ = Open(key);
+
+    /// <summary>Has a loaded share partition check whether its state was reset or deleted.</summary>
+    public void Verify(ShareKey key) => _byKey.GetValueOrDefault(key)?.Verify();
 
     /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
     internal SharePartition? Open(ShareKey key)
@@ -54,6 +60,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             _byKey[key] = queue;
             Run(queue, queue.RunAsync);
             Run(queue, new DeadLetterWriter(queue, services).RunAsync);
+            if (!_isWatching)
+                _ = services.Runtime.Loops.RunAsync("watch of queues", WatchAsync);
+            _isWatching = true;
             return queue;
         }
     }
@@ -63,6 +72,24 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         lock (_lock)
             _isStopped = true;
         All.ForEach(queue => queue.Close());
+    }
+
+    /// <summary>Looks for new settings and steps of the wall clock on behalf of all queues, so that they can sleep.</summary>
+    private async Task WatchAsync()
+    {
+        var wallClock = new WallClockWatch(services.Time);
+        (object, object)? seen = null;
+        while (!Volatile.Read(ref _isStopped))
+        {
+            await Task.Delay(WatchInterval, services.Time);
+            (object, object) configuration = (services.Image.Configs, services.Image.Features);
+            if (wallClock.TakeStep())
+                All.ForEach(queue => queue.Wake());
+            else if (configuration != seen)
+                All.ForEach(queue => queue.FollowSettings());
+            seen = configuration;
+            services.Excerpts.RemoveIdle();
+        }
     }
 
     /// <summary>A share partition ends with the first of its loops that ends. A new one follows while there is a state to lead.</summary>

@@ -265,7 +265,7 @@ public sealed record ShareOutcome(TopicIdPartition Id)
     /// <summary>The lock on the records for the response; null without any.</summary>
     internal Acquisition? Taken { get; set; }
 
-    /// <summary>The whole batches of the acquired records.</summary>
+    /// <summary>The batches of the acquired records, or excerpts of them.</summary>
     public RecordData Records { get; set; } = RecordData.Empty;
 
     /// <summary>The offsets in those batches that the member holds.</summary>

@@ -202,7 +202,7 @@ public sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.Log.Retention.DeleteOldSegments(partition.HighWatermark.Current, _time.WallClockMs());
+                    partition.DeleteOldSegments(_time.WallClockMs());
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
         }

@@ -44,7 +44,7 @@ internal sealed class PartitionUpkeep(Partition partition, RetentionRounds reten
         if (due.RetentionMs <= wallClockMs && _retentionFromMs <= monotonicMs)
         {
             _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs + 1);
-            deleted = log.Retention.DeleteOldSegments(partition.HighWatermark.Current, wallClockMs);
+            deleted = partition.DeleteOldSegments(wallClockMs);
         }
 
         if (due.FlushMs <= monotonicMs)

@@ -14,6 +14,8 @@ namespace LogCluster.Node.Runtime;
 /// the other one reads.
 /// </param>
 /// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
+/// <param name="Queues">For loaded queues, their open records and their unpacked batches. When it runs low, they read less ahead.</param>
+/// <param name="Exchanges">For loaded exchanges, their recent changes and their shipments. When it runs low, they take smaller steps.</param>
 public sealed record NodeBudgets(
     MemoryBudget ClientRequests,
     MemoryBudget ClientResponses,
@@ -21,7 +23,9 @@ public sealed record NodeBudgets(
     MemoryBudget ControllerResponses,
     MemoryBudget FromLeaders,
     MemoryBudget InterBroker,
-    MemoryBudget Waiting
+    MemoryBudget Waiting,
+    MemoryBudget Queues,
+    MemoryBudget Exchanges
 )
 {
     private const long RequestBytesMax = 512L << 20;
@@ -40,6 +44,8 @@ public sealed record NodeBudgets(
             FromLeaders,
             InterBroker,
             Waiting,
+            Queues,
+            Exchanges,
         ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
@@ -57,7 +63,9 @@ public sealed record NodeBudgets(
             new MemoryBudget("responses of the controller", controllerBytes),
             new MemoryBudget("responses of leaders", Math.Min(ResponseBytesMax, memoryBytes / 8)),
             new MemoryBudget("responses to followers", Math.Min(ResponseBytesMax, memoryBytes / 16)),
-            new MemoryBudget("waiting requests", memoryBytes / 16)
+            new MemoryBudget("waiting requests", memoryBytes / 16),
+            new MemoryBudget("queues", memoryBytes / 6),
+            new MemoryBudget("exchanges", memoryBytes / 8)
         );
     }
 

@@ -22,6 +22,7 @@ public sealed class Partition
 
     /// <summary>Follows the acknowledgeable offset of the log; null until somebody waits for it.</summary>
     private OffsetMonitor? _synced;
+    private OffsetMonitor? _alterations;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
@@ -127,8 +128,15 @@ public sealed class Partition
     {
         _settings = settings;
         Log.Config = settings.Log;
+        NotifyWatches();
         SignalChange();
     }
+
+    /// <summary>Advances with each <see cref="NotifyWatches"/>. Only a partition that is watched has the monitor.</summary>
+    internal OffsetMonitor Alterations => _alterations ?? LazyInitializer.EnsureInitialized(ref _alterations, () => new(_context.Time));
+
+    /// <summary>Wakes each <see cref="PartitionWatch"/>: the role, the settings or the log start offset have changed.</summary>
+    public void NotifyWatches() => _alterations?.Advance(_alterations.Current + 1);
 
     /// <summary>Re-arms <see cref="ReplicationContext.Changed"/>, which is called once for any number of changes.</summary>
     public void Acknowledge() => Volatile.Write(ref _isChangeSignalled, 0);
@@ -169,6 +177,7 @@ public sealed class Partition
         _core.StartEpoch(leadership, Log.LogEndOffset, _context.MonotonicMs);
         AdvanceHighWatermark();
         HighWatermark.Interrupt();
+        NotifyWatches();
     }
 
     private void EndLeaderWaits()
@@ -398,6 +407,7 @@ public sealed class Partition
             try
             {
                 var refused = Log.Retention.AdvanceLogStartOffset(target);
+                NotifyWatches();
                 SignalChange();
                 if (leader.ReplicaCount == 1)
                     return (refused, target, null);
@@ -410,6 +420,15 @@ public sealed class Partition
                 return (ErrorCode.KafkaStorageError, offset, null);
             }
         }
+    }
+
+    /// <summary>Applies retention, and returns the number of deleted segments. Throws <see cref="IOException"/>.</summary>
+    public int DeleteOldSegments(long wallClockMs)
+    {
+        var deleted = Log.Retention.DeleteOldSegments(HighWatermark.Current, wallClockMs);
+        if (deleted > 0)
+            NotifyWatches();
+        return deleted;
     }
 
     /// <summary>
@@ -426,6 +445,7 @@ public sealed class Partition
         }
 
         HighWatermark.Interrupt();
+        NotifyWatches();
         SignalChange();
     }
 
@@ -440,6 +460,7 @@ public sealed class Partition
         }
 
         HighWatermark.Close();
+        NotifyWatches();
         // Maintenance forgets the partition, which may have no deadline left.
         SignalChange();
     }

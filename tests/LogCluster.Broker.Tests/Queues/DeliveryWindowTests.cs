@@ -46,7 +46,7 @@ public sealed class DeliveryWindowTests
             for (var step = 0; step < 400; step++)
             {
                 var member = $"member {random.Next(3)}";
-                Action act = random.Next(40) switch
+                Action act = random.Next(44) switch
                 {
                     < 8 => Append,
                     < 18 => () => Acquire(member),
@@ -54,7 +54,8 @@ public sealed class DeliveryWindowTests
                     < 34 => () => _nowMs += random.Next(60),
                     < 38 => Archive,
                     38 => () => ReleaseAll(member),
-                    _ => FailOver,
+                    39 => FailOver,
+                    _ => Shrink,
                 };
                 act();
                 AdvanceAndCompare();
@@ -87,6 +88,15 @@ public sealed class DeliveryWindowTests
         private void Append()
         {
             _jobs.Add(new(_jobs.Count, _settings.Scan.OrdersByKey ? (uint)random.Next(4) : null, _nowMs + random.Next(2_000)));
+            Scan();
+        }
+
+        /// <summary>The model knows nothing of this, so it must change no result.</summary>
+        private void Shrink()
+        {
+            var before = (_window.StartOffset, _window.DoneCount, _window.KnownEndOffset);
+            _window.Shrink();
+            Assert.Equal(before, (_window.StartOffset, _window.DoneCount, _window.KnownEndOffset));
             Scan();
         }
 

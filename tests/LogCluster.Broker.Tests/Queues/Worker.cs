@@ -13,24 +13,28 @@ internal sealed class Worker
 
     private readonly MessageBroker _node;
     private readonly string _name;
+    private readonly string _group;
     private readonly Uuid _topicId;
     private readonly List<int> _partitions;
     private int _epoch;
 
-    public Worker(MessageBroker node, string name = "a")
+    public Worker(MessageBroker node, string name = "a", string group = Group)
     {
-        (_node, _name) = (node, name);
-        node.Broker.Run(connection => connection.FindCoordinatorAsync(Group));
+        (_node, _name, _group) = (node, name, group);
+        node.Broker.Run(connection => connection.FindCoordinatorAsync(group));
         node.Wait(1);
         var assigned = Assert.Single(Heartbeat(epoch: 0).Assignment!.TopicPartitions);
         (_topicId, _partitions) = (assigned.TopicId, assigned.Partitions);
     }
 
+    /// <summary>The size of all batches that <see cref="Fetch"/> has received.</summary>
+    public long FetchedBytes { get; private set; }
+
     public ShareFetchResponse Request(int recordsMax) =>
         _node.Call(
             new ShareFetchRequest
             {
-                GroupId = Group,
+                GroupId = _group,
                 MemberId = _name,
                 ShareSessionEpoch = _epoch++,
                 MaxWaitMs = 200,
@@ -53,6 +57,7 @@ internal sealed class Worker
     {
         var data = Request(recordsMax).Responses[0].Partitions[0];
         Assert.Equal(ErrorCode.None, data.ErrorCode);
+        FetchedBytes += data.Records.Length;
         var records = TextRecord.Read(data.Records.Memory.Span).ToDictionary(record => record.Offset);
         return
         [
@@ -75,7 +80,7 @@ internal sealed class Worker
         };
         var request = new ShareAcknowledgeRequest
         {
-            GroupId = Group,
+            GroupId = _group,
             MemberId = _name,
             ShareSessionEpoch = _epoch++,
             IsRenewAck = types.Contains(AcknowledgeType.Renew),
@@ -90,7 +95,7 @@ internal sealed class Worker
         _node.Call(
             new ShareGroupHeartbeatRequest
             {
-                GroupId = Group,
+                GroupId = _group,
                 MemberId = _name,
                 MemberEpoch = epoch,
                 SubscribedTopicNames = [Topic],

@@ -62,6 +62,23 @@ internal sealed class MessageBroker : IDisposable
     public void Produce(string topic, params IEnumerable<TextRecord> records) =>
         Assert.Equal(ErrorCode.None, TryProduce(topic, records).ErrorCode);
 
+    /// <summary>Writes one batch, and returns its size.</summary>
+    public int ProduceCompressed(string topic, CompressionCodec codec, IEnumerable<TextRecord> records)
+    {
+        using var batch = new RecordBatchBuilder { Codec = codec };
+        var bytes = TextRecord.Write(batch, NowMs, records);
+        Assert.Equal(ErrorCode.None, Use(connection => connection.ProduceAsync(topic, bytes)).ErrorCode);
+        return bytes.Length;
+    }
+
+    /// <summary>Counts what the node does in this time: its timers and continuations, and its reads of the disk.</summary>
+    public (long Events, int Reads) CostOfWaiting(double seconds)
+    {
+        var (events, reads) = (Broker.World.EventCount, Broker.Machine.Disk.ReadCount);
+        Wait(seconds);
+        return (Broker.World.EventCount - events, Broker.Machine.Disk.ReadCount - reads);
+    }
+
     /// <summary>Writes one record in a transaction, and returns the action that ends it.</summary>
     public Action<bool> Begin(string topic, string value)
     {

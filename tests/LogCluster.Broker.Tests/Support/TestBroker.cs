@@ -48,7 +48,7 @@ internal sealed class TestBroker : IDisposable
     public BrokerNode Node { get; private set; }
 
     /// <summary>Of the process, from the next <see cref="Start"/> on.</summary>
-    public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
+    public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
     public SimulatedNode Machine => _machine;
 
