@@ -65,18 +65,24 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfEveryNode(ControllerClient controller, bool isController)
     {
-        var topics = new TopicCreator(controller, _metadata, config, settings.MakesItsOwnCluster);
+        var topics = new TopicService(
+            new(controller, _metadata, config, settings.MakesItsOwnCluster),
+            controller,
+            _metadata,
+            services.Authorizer,
+            config
+        );
         return
         [
             new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController),
             new DescribeClusterHandler(_metadata, quorum.Raft, _advertised, services.Traffic, clusterId, isController),
             new DescribeQuorumHandler(controller),
             .. ControllerApis.ForClients(controller),
-            new CreateTopicsHandler(topics, _metadata),
-            new DeleteTopicsHandler(controller, _metadata, config),
+            new CreateTopicsHandler(topics),
+            new DeleteTopicsHandler(topics, _metadata),
             new CreatePartitionsHandler(controller),
             new ElectLeadersHandler(controller),
-            new DescribeConfigsHandler(_metadata, replicas.Live, runtime.Logging, settings.Self),
+            new DescribeConfigsHandler(_metadata, services.Authorizer, replicas.Live, runtime.Logging, settings.Self),
             new AlterConfigsHandler(controller, config, settings.Self, isController),
             new IncrementalAlterConfigsHandler(controller, config, runtime.Logging, settings.Self, isController),
             new ListConfigResourcesHandler(_metadata),

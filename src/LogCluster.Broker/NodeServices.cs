@@ -36,12 +36,13 @@ internal sealed class NodeServices
         Authorizer = authorizer;
         var timeout = config.ControllerSocketTimeout;
         Controller = quorum.OpenClient("admin", timeout, timeout, waitsUntilApplied: true);
-        Topics = new(Controller, metadata, config, settings.MakesItsOwnCluster);
+        var creator = new TopicCreator(Controller, metadata, config, settings.MakesItsOwnCluster);
+        Topics = new(creator, Controller, metadata, authorizer, config);
         var groupLog = runtime.Logging.Of(LogArea.Groups);
-        OffsetsTopic = new(InternalTopic.Offsets, metadata, Topics, config, groupLog.LogOffsetsTopicMissing);
-        ShareStateTopic = new(InternalTopic.ShareState, metadata, Topics, config, groupLog.LogShareTopicMissing);
+        OffsetsTopic = new(InternalTopic.Offsets, metadata, creator, config, groupLog.LogOffsetsTopicMissing);
+        ShareStateTopic = new(InternalTopic.ShareState, metadata, creator, config, groupLog.LogShareTopicMissing);
         var transactionLog = runtime.Logging.Of(LogArea.Transactions);
-        TransactionTopic = new(InternalTopic.Transactions, metadata, Topics, config, transactionLog.LogTransactionTopicMissing);
+        TransactionTopic = new(InternalTopic.Transactions, metadata, creator, config, transactionLog.LogTransactionTopicMissing);
 
         Partitions = new(settings.Self, replicas.Partitions, metadata);
         Quotas = new(metadata, replicas.Live, authorizer, runtime.Time, metrics?.Quotas);
@@ -49,6 +50,10 @@ internal sealed class NodeServices
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         Produce = new(context, replicas.Transactions.Verifier, replicas.Live);
+        Records = context;
+        foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
+            producer.Open(ProduceOver, new(context));
+
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
         Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes);
         Deletion = new(context);
@@ -62,7 +67,7 @@ internal sealed class NodeServices
     /// <summary>The way to the active controller for the requests of clients.</summary>
     public ControllerClient Controller { get; }
 
-    public TopicCreator Topics { get; }
+    public TopicService Topics { get; }
 
     public CoordinatorTopic OffsetsTopic { get; }
 
@@ -89,4 +94,9 @@ internal sealed class NodeServices
     public DeletionService Deletion { get; }
 
     public ShareSessions ShareSessions { get; }
+
+    private RecordContext Records { get; }
+
+    /// <summary>The guarded write to any leader, over the connections of this router.</summary>
+    public ProduceRouter ProduceOver(LeaderRouter router) => new(Records, Produce, router);
 }

@@ -37,6 +37,9 @@ public static class QueueHeaders
     /// <summary>The due time of one occurrence of a schedule, in milliseconds since 1970.</summary>
     public const string CronTime = "x-cron-time";
 
+    /// <summary>The leader of an exchange adds it to a cron message: the caller that has sent it.</summary>
+    public const string CronAuthor = "x-cron-author";
+
     public const string MessageId = "x-message-id";
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";

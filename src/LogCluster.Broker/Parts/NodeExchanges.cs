@@ -10,17 +10,16 @@ namespace LogCluster.Broker.Parts;
 internal sealed class NodeExchanges : INodePart, IDisposable
 {
     private readonly LeaderRouter _router;
-    private readonly InternalProducer _producer;
 
     public NodeExchanges(PartEnvironment node, ProducerIdPool producerIds)
     {
         _router = new LeaderRouter(node.Self, "exchanges", NodeQueues.RequestTimeout, node.Replication, node.Runtime);
-        _producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, node.Runtime);
+        Producer = new InternalProducer(_router, producerIds, node.Replication, node.Runtime);
         var services = new ExchangeServices(
             node.Runtime,
             node.Replication,
             node.Live,
-            _producer,
+            Producer,
             new(node.Partitions, _router),
             node.Probe.Exchanges
         );
@@ -28,13 +27,15 @@ internal sealed class NodeExchanges : INodePart, IDisposable
         services.Metrics = node.Metrics?.Observe(Led, node.Config.MetricsTopicsMax);
     }
 
+    public InternalProducer Producer { get; }
+
     public ExchangeTable Led { get; }
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => Led.Apply(image, touched);
 
     public void OnLogRecovered() => Led.Refresh();
 
-    public Task DrainAsync() => _producer.Shippers.DrainAsync();
+    public Task DrainAsync() => Producer.Shippers.DrainAsync();
 
     public Task AbortWaitsAsync()
     {

@@ -39,7 +39,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         _router = new LeaderRouter(node.Self, "queues", RequestTimeout, node.Replication, runtime);
         var coordinator = new ShareCoordinator(this, runtime.Time);
         var states = new ShareStateRouter(coordinator, _stateRouter, runtime.Time);
-        var producer = new InternalProducer(node.Partitions, _router, producerIds, node.Replication, runtime);
+        var producer = new InternalProducer(_router, producerIds, node.Replication, runtime);
         var services = new QueueServices(
             node.Self,
             runtime,

@@ -6,13 +6,21 @@ namespace LogCluster.Core.Security;
 /// <param name="Host">The numeric address of the client.</param>
 public sealed record Caller(Principal Principal, string Host)
 {
+    private const string HostMark = " at ";
+
     /// <summary>The client logged in with a delegation token, so it may not obtain or renew tokens (KIP-48).</summary>
     public bool IsTokenAuthenticated { get; init; }
 
     /// <summary>A client that has shown neither credentials nor a certificate.</summary>
     public static Caller Anonymous(string host) => new(Principal.Anonymous, host);
 
-    public override string ToString() => $"{Principal} at {Host}";
+    /// <summary>Reads the text of <see cref="ToString"/>, in which nodes store and send a caller; null for any other text.</summary>
+    public static Caller? TryParse(string? text) =>
+        text?.LastIndexOf(HostMark, StringComparison.Ordinal) is >= 0 and var at && Principal.TryParse(text[..at]) is { } principal
+            ? new(principal, text[(at + HostMark.Length)..])
+            : null;
+
+    public override string ToString() => $"{Principal}{HostMark}{Host}";
 }
 
 /// <summary>A user as Kafka names it, such as <c>User:alice</c>.</summary>

@@ -190,13 +190,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         );
 
     private static Fault? CheckAccess(RequestedChange change, Access access) =>
-        access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
-        ?? access.CheckTargets(change.Added)
-        ?? (
-            change.Added.Any(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value).Any())
-                ? access.CheckNewTarget(change.Resource.Protected.Name)
-                : null
-        );
+        access.Check(AclOperation.AlterConfigs, change.Resource.Protected) ?? access.CheckAddedWork(change.Resource, [.. change.Added]);
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
     {

@@ -5,6 +5,7 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
@@ -16,7 +17,7 @@ namespace LogCluster.KafkaApi.Configs;
 /// DescribeConfigs 1-4 for topics, this broker and its loggers, all brokers, groups and client metrics: each value with its source. On
 /// request also the values that it shadows (KIP-226) and its documentation (KIP-569).
 /// </summary>
-public sealed class DescribeConfigsHandler(MetadataCache metadata, LiveConfig live, NodeLogging logging, NodeId self)
+public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer authorizer, LiveConfig live, NodeLogging logging, NodeId self)
     : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
     private static readonly Fault UnknownType = new(
@@ -60,10 +61,31 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, LiveConfig li
             ResourceName = resource.ResourceName,
             ErrorCode = fault?.Code ?? ErrorCode.None,
             ErrorMessage = fault?.Message ?? "",
+            Owners =
+                request.WantsOwners && authorizer.Policy is not null ? OwnersOf(new(resource.ResourceType, resource.ResourceName)) : [],
             Configs = fault is null
                 ? EntriesOf(new ConfigResource(resource.ResourceType, resource.ResourceName), new ConfigEntries(request, resource))
                 : [],
         };
+    }
+
+    private List<DescribeConfigsResponse.Ownership> OwnersOf(ConfigResource resource)
+    {
+        var image = metadata.Current;
+        var source = image.SourceOf(resource);
+        return
+        [
+            .. from setting in image.ConfigsOf(resource)
+            from topic in StandingWork.TopicsOf(setting.Key, setting.Value).Distinct(StringComparer.Ordinal)
+            let owner = image.Owners.Of(resource).GetValueOrDefault(topic)
+            let rights = StandingWork.RightsFor(resource, setting.Key, topic, source)
+            select new DescribeConfigsResponse.Ownership
+            {
+                Topic = topic,
+                Owner = $"{owner?.Principal}",
+                Denial = owner is null ? "" : new Access(authorizer, owner, $"{Key}").FindDenial(rights, isAudited: false) ?? "",
+            },
+        ];
     }
 
     private Fault? FaultOf(sbyte type, string name) =>

@@ -12,7 +12,7 @@ namespace LogCluster.KafkaApi.Groups;
 /// <summary>
 /// StreamsGroupHeartbeat 0-1: the whole life of a member. It creates missing internal topics with the member's permissions.
 /// </summary>
-public sealed class StreamsGroupHeartbeatHandler(TopicCreator topicCreator, GroupCoordinator groups, GroupProtocol protocol)
+public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
 {
     protected override Admission Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
@@ -47,23 +47,17 @@ public sealed class StreamsGroupHeartbeatHandler(TopicCreator topicCreator, Grou
     /// <summary>Returns the reason of a failure. The next heartbeat tries again.</summary>
     private async Task<string?> CreateAsync(IReadOnlyList<CreateTopicsRequest.CreatableTopic> topics, RequestContext context)
     {
-        if (topics.FirstOrDefault(topic => context.Access.CheckCreation(topic.Name) is not null) is { } denied)
-            return $"{context.Caller.Principal} needs the permission CREATE on topic {denied.Name}.";
         if (topics.Any(topic => topic.Configs.Exists(config => config.Name == ExchangeSettings.TypeKey)))
             return "an internal topic cannot be an exchange.";
-        try
+        var created = await topicService.CreateAsync(context.Sender, new() { Topics = [.. topics] });
+        return created.Topics.Find(topic => topic.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists)) switch
         {
-            var call = context.Call with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion };
-            var created = await topicCreator.CreateAsync(new() { Topics = [.. topics] }, call);
-            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
-            return created.Topics.Find(topic => topic.ErrorCode is not (ErrorCode.None or ErrorCode.TopicAlreadyExists)) is { } failed
-                ? $"{failed.Name} cannot be created: {failed.ErrorMessage}"
-                : null;
-        }
-        catch (Exception e) when (e.IsControllerFault())
-        {
-            return "no controller is available to create them.";
-        }
+            null => null,
+            { ErrorCode: ErrorCode.TopicAuthorizationFailed } denied =>
+                $"{context.Caller.Principal} needs the permission CREATE on topic {denied.Name}.",
+            var failed when ControllerFaults.Includes(failed.ErrorCode) => "no controller is available to create them.",
+            var failed => $"{failed.Name} cannot be created: {failed.ErrorMessage}",
+        };
     }
 }
 

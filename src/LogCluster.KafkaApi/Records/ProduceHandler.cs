@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
 using LogCluster.Node.Records;
@@ -51,7 +52,10 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
                 batches.Add(new(key, data.Index, data.Records));
         }
 
-        return new(batches, request.Acks, request.TransactionalId, context.Version, context.RequestBytes);
+        return new(batches, request.Acks, request.TransactionalId, context.Version, context.RequestBytes)
+        {
+            OnBehalfOf = Caller.TryParse(request.OnBehalfOf),
+        };
     }
 
     /// <summary>The batches of the connection's next request have to come after these.</summary>

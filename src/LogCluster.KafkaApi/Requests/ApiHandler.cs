@@ -168,6 +168,10 @@ public sealed class RequestContext(
     /// <summary>The sender, as the node's services want to know it.</summary>
     public Client Client => new(Caller, ClientId, ApiNames[(int)Api], Connection);
 
+    /// <summary>The sender of a change. The audit log also names the broker that has forwarded it.</summary>
+    public Sender Sender =>
+        new(Caller, ClientId, ReferenceEquals(Caller, Connection.Caller) ? $"{Api}" : $"{Api}, forwarded by {Connection.Caller}");
+
     public Access Access => Table.Authorizer.AccessOf(Client);
 
     /// <summary>The origin of the request, which goes along when it is forwarded to the controller.</summary>
@@ -194,11 +198,7 @@ public sealed class RequestContext(
     public void Audit(IEnumerable<string> changes)
     {
         foreach (var change in changes)
-            Table.Authorizer.Audit.Changed(
-                Caller,
-                ReferenceEquals(Caller, Connection.Caller) ? $"{Api}" : $"{Api}, forwarded by {Connection.Caller}",
-                change
-            );
+            Table.Authorizer.Audit.Changed(Caller, Sender.Request, change);
     }
 
     /// <summary>The frame of a response. Its version is the request's, but for an ApiVersions request of an unknown version.</summary>

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Topics;
 /// allow that, and waits so that the same response has them.
 /// </summary>
 public sealed class MetadataHandler(
-    TopicCreator topicCreator,
+    TopicService topicService,
     MetadataCache metadata,
     AdvertisedListeners advertised,
     NodeConfig config,
@@ -93,31 +93,14 @@ public sealed class MetadataHandler(
         if (missing.Count == 0)
             return null;
         var failures = new SortedDictionary<string, ErrorCode>(StringComparer.Ordinal);
-        foreach (var name in missing)
-        {
-            if (context.Access.CheckCreation(name) is { } denial)
-                failures[name] = denial.Code;
-        }
-
-        missing.RemoveAll(failures.ContainsKey);
-        if (missing.Count == 0)
-            return failures;
-        try
-        {
-            var created = await topicCreator.CreateWithDefaultsAsync(missing, context.Call);
-            context.Audit(created.Topics.Where(topic => topic.ErrorCode == ErrorCode.None).Select(topic => $"created topic/{topic.Name}"));
-            foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
-                failures[result.Name] =
-                    result.ErrorCode == ErrorCode.InvalidTopicException ? result.ErrorCode : ErrorCode.UnknownTopicOrPartition;
-            await metadata.WaitUntilAsync(image =>
-                missing.TrueForAll(name => failures.ContainsKey(name) || image.FindTopic(name) is not null)
-            );
-        }
-        catch (Exception e) when (e.IsControllerFault())
-        {
-            foreach (var name in missing)
-                failures[name] = ErrorCode.LeaderNotAvailable;
-        }
+        var created = await topicService.CreateAsync(context.Sender, new() { Topics = missing.ConvertAll(TopicCreator.WithDefaults) });
+        foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
+            failures[result.Name] = result.ErrorCode switch
+            {
+                ErrorCode.InvalidTopicException or ErrorCode.TopicAuthorizationFailed => result.ErrorCode,
+                _ when ControllerFaults.Includes(result.ErrorCode) => ErrorCode.LeaderNotAvailable,
+                _ => ErrorCode.UnknownTopicOrPartition,
+            };
 
         return failures;
     }

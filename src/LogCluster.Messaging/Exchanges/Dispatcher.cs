@@ -1,8 +1,10 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Rules;
 
@@ -18,7 +20,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// commit              the prepared messages with its id go on like a send
 /// rollback            the prepared messages with its id leave the schedule
 /// cancel, replace     all messages with its id leave the schedule; a replace then goes on like a send, but is never a duplicate
-/// due, deliverable    it is routed; a cron message also enters the schedule again
+/// due, deliverable    it is routed; a cron message also enters the schedule again, and waits there while its author lacks WRITE
 /// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
@@ -26,6 +28,10 @@ namespace LogCluster.Messaging.Exchanges;
 /// </summary>
 internal sealed class Dispatcher
 {
+    /// <summary>Limits the time until the author of a suspended cron message is checked again.</summary>
+    private const long SuspensionMsMax = 3_600_000;
+    private const long SuspensionMsMin = 1_000;
+
     private readonly ExchangeContext _exchange;
     private readonly MessageSchedule _schedule;
     private readonly IOutboxes _outboxes;
@@ -101,19 +107,37 @@ internal sealed class Dispatcher
         foreach (var message in _schedule.TakeDue(horizonMs, _exchange.RoutedBytesPerTurn))
         {
             if (message.State() != MessageState.Deliverable)
-            {
                 CheckBack(message);
-                continue;
-            }
+            else if (message.Cron is { } cron)
+                Repeat(message, cron);
+            else
+                RouteOrRelay(message);
+        }
+    }
 
-            RouteOrRelay(message.Cron is null ? message : message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
-            // The times that were missed during an outage count as one.
-            var afterMs = Math.Max(message.DueMs, _exchange.WallClockMs);
-            if (message.Cron is { } cron && InstructionReader.NextOccurrenceMs(cron, afterMs) is { } nextMs)
-            {
-                message.DueMs = nextMs;
-                _schedule.Add(message, nextMs);
-            }
+    /// <summary>Each occurrence counts as a write of the message's author to the exchange, for its rights and for its quota.</summary>
+    private void Repeat(ExchangeMessage message, string cron)
+    {
+        var author = _exchange.SenderOf(message.Author());
+        var wallClockMs = Math.Max(message.DueMs, _exchange.WallClockMs);
+        if (_exchange.Owners?.FindDenial(author, new TopicRight(AclOperation.Write, _exchange.Id.Topic)) is not null)
+        {
+            message.Standing = (sbyte)CronStanding.Suspended;
+            // Each check stores the message again, so the pauses double.
+            _schedule.Add(message, wallClockMs + Math.Clamp(wallClockMs - message.DueMs, SuspensionMsMin, SuspensionMsMax));
+            return;
+        }
+
+        message.Standing = (sbyte)(
+            author is null && _exchange.Owners?.HasAuthorizer == true ? CronStanding.Ownerless : CronStanding.Allowed
+        );
+        RouteOrRelay(message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
+        var pauseMs = _exchange.Owners?.ChargeProduced(author, message.ContentBytes()) ?? 0;
+        // The times that were missed during an outage, a suspension or a pause count as one.
+        if (InstructionReader.NextOccurrenceMs(cron, wallClockMs) is { } nextMs)
+        {
+            message.DueMs = nextMs;
+            _schedule.Add(message, Math.Max(nextMs, wallClockMs + pauseMs));
         }
     }
 
@@ -323,7 +347,9 @@ internal sealed class Dispatcher
         Invariant.Check(message.State() == MessageState.Deliverable);
         message.Resent = default;
         // A retry that copies the headers must not prepare, replace or repeat the message again.
-        message.Headers.RemoveAll(header => !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron);
+        message.Headers.RemoveAll(header =>
+            !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron or QueueHeaders.CronAuthor
+        );
         if (_exchange.Instructions.Router.TargetsOf(message) is [_, ..] targets)
         {
             _outboxes.Add(message, targets);

@@ -62,7 +62,12 @@ internal sealed class Exchange
     {
         _partition = partition;
         _services = services;
-        _context = new(partition.TopicPartition, store, instructions, services.Time) { Rules = services.Rules, Metrics = services.Metrics };
+        _context = new(partition.TopicPartition, store, instructions, services.Time)
+        {
+            Rules = services.Rules,
+            Metrics = services.Metrics,
+            Owners = services.Producer.Owners,
+        };
         _schedule = new(store, State);
         _steps = new(services.Time, wake);
         _outboxes = new(_context, _steps, services) { RelayRefused = message => _dispatcher!.Route(message) };
@@ -104,6 +109,7 @@ internal sealed class Exchange
         var hasStepped = _steps.RunAll();
         if (!_context.MustCommit && !Store.HasWork)
             return hasStepped || State.Position > position;
+        _outboxes.Busy.ForEach(outbox => outbox.NoteOwner());
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
         // A wrong state must not be stored: the next load then begins at the last sound one.
         Invariant.Check(State.Position >= position && State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
@@ -170,6 +176,7 @@ internal sealed class Exchange
             SourceLost = State.SourceLost,
             SourceId = State.SourceId,
             SourceCopied = State.SourceCopied,
+            OwnerlessCrons = State.OwnerlessCrons,
             Delayed = State.Delayed,
             Prepared = State.Prepared,
             InDoubt = State.InDoubt,
@@ -184,6 +191,8 @@ internal sealed class Exchange
             report.WaitReasons.Add(reason);
         if (State.Unroutable > 0)
             report.WaitReasons.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
+        if (State.SuspendedCrons > 0)
+            report.WaitReasons.Add("cron messages are suspended, because their authors may not write to the exchange");
         if (State.Abandoned > 0)
             report.WaitReasons.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
         var due = outboxes
@@ -210,6 +219,8 @@ internal sealed class Exchange
             {
                 MessageState.InDoubt or MessageState.Abandoned => "in doubt",
                 MessageState.Prepared => "prepared",
+                _ when scheduled.Message.Standing == (sbyte)CronStanding.Suspended =>
+                    $"suspended for {scheduled.Message.Author()?.Principal}",
                 _ => scheduled.Message.Cron is { } cron ? $"repeats at {cron}" : "delayed",
             },
             scheduled.AtMs

@@ -1,9 +1,12 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Records;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
@@ -37,10 +40,15 @@ internal sealed class ExchangeContext(TopicPartition id, LogStore store, Instruc
 
     public ExchangeMetrics? Metrics { get; init; }
 
+    /// <summary>Judges the authors of cron messages; null lets all pass.</summary>
+    public OwnerGuard? Owners { get; init; }
+
     public long WallClockMs => time.WallClockMs();
 
     /// <summary>Limits the messages that one turn routes. It shrinks with the number of bindings, because each may make a copy.</summary>
     public int RoutedBytesPerTurn => TurnBytes / Math.Max(1, Instructions.Settings.Bindings.Count / 4);
+
+    public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
 
     public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
 

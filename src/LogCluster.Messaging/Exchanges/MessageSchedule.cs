@@ -78,6 +78,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     public void Recount()
     {
         state.Delayed = state.Prepared = state.InDoubt = state.Abandoned = 0;
+        state.SuspendedCrons = state.OwnerlessCrons = 0;
         foreach (var scheduled in All.OfType<Scheduled>())
             Count(scheduled.Message, 1);
     }
@@ -97,6 +98,11 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         state.Prepared += counted >= MessageState.Prepared ? change : 0;
         state.InDoubt += counted >= MessageState.InDoubt ? change : 0;
         state.Abandoned += counted == MessageState.Abandoned ? change : 0;
+        // An older node drops these two counts, but keeps the messages.
+        if (message.Standing == (sbyte)CronStanding.Suspended)
+            state.SuspendedCrons = Math.Max(0, state.SuspendedCrons + change);
+        if (message.Standing == (sbyte)CronStanding.Ownerless)
+            state.OwnerlessCrons = Math.Max(0, state.OwnerlessCrons + change);
         Invariant.Check(state.Delayed >= 0 && state.Prepared >= state.InDoubt && state.InDoubt >= state.Abandoned && state.Abandoned >= 0);
     }
 }

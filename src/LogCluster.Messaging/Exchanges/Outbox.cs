@@ -1,8 +1,10 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Rules;
@@ -14,7 +16,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
 /// <para>
 /// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
-/// refused one waits in a second outbox for the same topic, its siding.
+/// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a right, all wait.
 /// </para>
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
@@ -53,6 +55,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public string? WaitReason { get; private set; }
 
+    public Sender? Owner => exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(Topic) ?? Caller.TryParse(stored.Owner));
+
     /// <summary>The target is the exchange itself; see <see cref="Relays"/>. A refused relay holds up no other one.</summary>
     private bool HasRelays => Topic == exchange.Id.Topic;
 
@@ -67,6 +71,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (stored.Count == 1)
             StartShipping();
     }
+
+    /// <summary>Stores the owner with the messages. Otherwise it could free them from its rights by removing their binding.</summary>
+    public void NoteOwner() => stored.Owner = $"{Owner?.Caller}";
 
     public void StartShipping()
     {
@@ -98,6 +105,16 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         var image = services.Image;
         FindTarget(image);
+        var owners = services.Producer.Owners;
+        if (
+            _target is not null
+            && owners.FindDenial(Owner, StandingWork.RightsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
+        )
+        {
+            WaitReason = $"gets nothing, because its owner {denial}";
+            return null;
+        }
+
         var first = _first ??= Fit(Deliveries.First());
         var hasOtherPlace =
             (all.CanDeadLetter(Topic) && !HasRelays) || (_target is not null && !IsSiding && (HasRelays || IsDeadLetter(first.Message)));
@@ -110,7 +127,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return null;
 
         _deliveries = [first];
-        var room = Math.Min(ShipmentBytesMax, _target?.BatchBytesMax ?? int.MaxValue) - first.Record.SizeBytesMax;
+        var bytesMax = Math.Min(ShipmentBytesMax, owners.BytesMax(Owner, QuotaKeys.Produce));
+        var room = Math.Min(bytesMax, _target?.BatchBytesMax ?? int.MaxValue) - first.Record.SizeBytesMax;
         foreach (var delivery in Deliveries.Take(recordsMax).Skip(1).TakeWhile(next => next.Record.SizeBytesMax <= room).Select(Fit))
         {
             room -= delivery.Record.SizeBytesMax;

@@ -1,6 +1,9 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Records;
 
@@ -41,14 +44,26 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         if (State.SourceId.IsZero)
             State.SourceId = services.Image.FindTopic(_source.Topic)?.Id ?? default;
         if (LeftCount > 0 && _fetched is null && !_isFetching)
-            steps.Watch(FetchAsync(State.SourceId, State.SourcePosition));
+            FetchIfAllowed();
         return State.SourcePosition != position;
     }
 
-    private async Task FetchAsync(Uuid topicId, long offset)
+    /// <summary>Without READ the position stays, so the copying goes on from there when the right is back.</summary>
+    private void FetchIfAllowed()
+    {
+        var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));
+        if (services.Producer.Owners.FindDenial(owner, new TopicRight(AclOperation.Read, _source.Topic)) is { } denial)
+            WaitReason = $"its source is not read, because its owner {denial}";
+        else
+            steps.Watch(FetchAsync(owner, State.SourceId, State.SourcePosition));
+    }
+
+    private async Task FetchAsync(Sender? owner, Uuid topicId, long offset)
     {
         _isFetching = true;
-        var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, new(State.SourceEpoch), ExchangeContext.TurnBytes);
+        var bytesMax = Math.Min(ExchangeContext.TurnBytes, services.Producer.Owners.BytesMax(owner, QuotaKeys.Consume));
+        var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, new(State.SourceEpoch), bytesMax);
+        await services.Producer.Owners.PayFetchedAsync(owner, fetched.Bytes?.Length ?? 0, () => steps.IsClosed);
         if (fetched.Bytes is null or [])
             await Task.Delay(RetryPause, services.Time);
         steps.Post(() =>

@@ -1,8 +1,10 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Rules;
@@ -11,12 +13,13 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
-/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, they
-/// wait. A single record that it does not take becomes a pointer, and counts as lost.
+/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, or its
+/// owner lacks a right, they wait. A single record that it does not take becomes a pointer, and counts as lost.
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
     private const string EnableKey = "errors.deadletterqueue.group.enable";
+    private const string PrefixKey = "errors.deadletterqueue.topic.name.prefix";
     private const int ShipmentBytesMax = 1 << 20;
     private const sbyte NoLoss = -1;
 
@@ -28,13 +31,20 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
     private (long Offset, OutgoingRecord Record)? _refused;
 
+    /// <summary>The settings of the current step, so that a topic never meets the owner of another one.</summary>
+    private QueueSettings _settings = queue.Group.Settings;
+
     public bool IsClosed => queue.IsClosed;
 
-    public string Topic => queue.Group.Settings.DeadLetterTopic;
+    public string Topic => _settings.DeadLetterTopic;
+
+    public Sender? Owner => Sender.Of(_settings.Owner, $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
 
     public bool IsEmpty => queue.NextDeadLetters(1) is [];
 
     public string? WaitReason => queue.WaitReason;
+
+    private bool ReadsDeadLetters => TakesDeadLetters(queue.Source.TopicPartition.Topic);
 
     /// <summary>Ships whenever records have died, until the share partition closes.</summary>
     public async Task RunAsync()
@@ -49,6 +59,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     public async Task<bool> RunAndReplicateAsync(Action step)
     {
+        _settings = queue.Group.Settings;
         await CreateMissingTopicAsync();
         step();
         while (!IsClosed)
@@ -79,14 +90,24 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             Archive(letters, haveDeadLetters: false);
             return null;
         }
+        if (FindDenial() is { } denial)
+        {
+            Wait($"its dead letters have lost a right: {denial}");
+            return null;
+        }
         var target = FindTarget(name);
         if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
         {
             Wait($"its dead-letter topic {name} {fault}");
             return null;
         }
+        if (FindReturning(letters) is [_, ..] returning)
+        {
+            Archive(returning, haveDeadLetters: false);
+            return null;
+        }
         var records = new List<OutgoingRecord>();
-        var room = Math.Min(target!.BatchBytesMax, ShipmentBytesMax);
+        var room = Math.Min(Math.Min(target!.BatchBytesMax, ShipmentBytesMax), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
         foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
         {
             room -= record.SizeBytesMax;
@@ -145,21 +166,52 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
 
+    /// <summary>A copy shows the record to the readers of another topic, so the owner must be allowed to read it.</summary>
+    private string? FindDenial() =>
+        services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Write, Topic))
+        ?? (
+            _settings.CopiesRecords
+                ? services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Read, queue.Source.TopicPartition.Topic))
+                : null
+        );
+
+    /// <summary>The letters that stay where they are; see <see cref="DeadLetterTrail"/>.</summary>
+    private List<QueueNotes.DeadLetter> FindReturning(List<QueueNotes.DeadLetter> letters) =>
+        ReadsDeadLetters
+            ?
+            [
+                .. letters
+                    .Zip(Read(letters, tooLarge: []))
+                    .Where(pair => DeadLetterTrail.EndsBefore(pair.Second, Topic))
+                    .Select(pair => pair.First),
+            ]
+            : [];
+
+    private IEnumerable<OutgoingRecord?> Read(List<QueueNotes.DeadLetter> letters, HashSet<long> tooLarge) =>
+        queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge);
+
+    private bool TakesDeadLetters(string topic) =>
+        new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
+
+    /// <summary>Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.</summary>
     private string? FaultOfName(string name)
     {
-        var prefix = services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
+        var isFree =
+            _settings.Owner is not null
+            && services.Producer.Owners.HasAuthorizer
+            && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
+        var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
-            return $"does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)";
+            return $"does not begin with {prefix} ({PrefixKey})";
         return name == queue.Source.TopicPartition.Topic ? "is the topic that it reads" : null;
     }
 
-    /// <summary>The broker writes with its own permissions, so a topic has to agree to it.</summary>
+    /// <summary>As in Kafka, a topic has to agree to dead letters.</summary>
     private string? FaultOf(DeliveryTarget? target)
     {
         if (target is null)
             return $"does not exist; create it with {EnableKey}=true";
-        var configs = new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(target.Topic.Name)));
-        return configs.ErrorsDeadletterqueueGroupEnable ? null : $"needs {EnableKey}=true";
+        return TakesDeadLetters(target.Topic.Name) ? null : $"needs {EnableKey}=true";
     }
 
     private async Task CreateMissingTopicAsync()
@@ -175,7 +227,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
                     NumPartitions = -1,
                     ReplicationFactor = -1,
                     Configs = [new() { Name = EnableKey, Value = "true" }],
-                }
+                },
+                Owner
             );
     }
 
@@ -187,31 +240,37 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         bool isRepeat
     )
     {
-        var wantsCopies = queue.Group.Settings.CopiesRecords;
+        var wantsCopies = _settings.CopiesRecords;
         var tooLarge = new HashSet<long>();
-        var copies = wantsCopies
-            ? queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge)
-            : new OutgoingRecord?[letters.Count];
-        foreach (var (letter, copy) in letters.Zip(copies))
+        var hasTrails = ReadsDeadLetters;
+        var originals = wantsCopies || hasTrails ? Read(letters, tooLarge) : new OutgoingRecord?[letters.Count];
+        foreach (var (letter, original) in letters.Zip(originals))
         {
-            var (record, refusal) = Compose(letter, letter.BodyLoss == NoLoss ? copy : null, target);
+            var copy = wantsCopies ? original : null;
+            var trail = DeadLetterTrail.After(hasTrails ? original : null);
+            var (record, refusal) = Compose(letter, trail, letter.BodyLoss == NoLoss ? copy : null, target);
             var isRefused =
                 refusal is not null || (_refused is { } last && last.Offset == letter.Offset && last.Record.IsFittedLike(record));
-            if (tooLarge.Contains(letter.Offset))
+            if (wantsCopies && tooLarge.Contains(letter.Offset))
                 yield return (record, LossReason.CopyRefused);
             else if (wantsCopies && copy is null)
                 yield return (record, letter.Offset < queue.Source.Log.LogStartOffset ? LossReason.Retention : LossReason.Compaction);
             else if (wantsCopies && isRefused && !isRepeat)
-                yield return (Compose(letter, copy: null, target).Record, LossReason.CopyRefused);
+                yield return (Compose(letter, trail, copy: null, target).Record, LossReason.CopyRefused);
             else
                 yield return (record, null);
         }
     }
 
-    private (OutgoingRecord Record, string? Refusal) Compose(QueueNotes.DeadLetter letter, OutgoingRecord? copy, DeliveryTarget? target)
+    private (OutgoingRecord Record, string? Refusal) Compose(
+        QueueNotes.DeadLetter letter,
+        List<RecordHeader> trail,
+        OutgoingRecord? copy,
+        DeliveryTarget? target
+    )
     {
         var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
-        var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. HeadersOf(letter)]);
+        var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. trail, .. HeadersOf(letter)]);
         return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping) ?? (record, null);
     }
 

@@ -97,7 +97,7 @@ public sealed record QueueServices(
     public BatchExcerpts Excerpts { get; } = new(Runtime.Budgets.Queues, Runtime.Time);
 
     /// <summary>Creates dead-letter topics; null until the broker can reach a controller.</summary>
-    public TopicCreator? Topics { get; set; }
+    public TopicService? Topics { get; set; }
 
     /// <summary>Counts how records end; null on a node that measures nothing.</summary>
     public QueueMetrics? Metrics { get; set; }

@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -31,6 +32,9 @@ public sealed record QueueSettings
     /// <summary>Takes the records that the group gives up; empty if the group drops them.</summary>
     public string DeadLetterTopic { get; init; } = "";
 
+    /// <summary>The caller that has named that topic; null if it is not known.</summary>
+    public Caller? Owner { get; init; }
+
     public bool CopiesRecords { get; init; }
 
     public ScanSettings Scan { get; init; } = new();
@@ -55,6 +59,7 @@ public sealed record QueueSettings
             BackoffMaxMs = config.ShareRetryBackoffMaxMs,
             RecordsPerSecond = config.ShareMaxRecordsPerSecond,
             DeadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "",
+            Owner = image.Owners.Of(new(ConfigResource.GroupType, groupId)).GetValueOrDefault(config.ErrorsDeadletterqueueTopicName),
             CopiesRecords = config.ErrorsDeadletterqueueCopyRecordEnable,
             Scan = new(
                 config.ShareIsolationLevel == "read_committed",

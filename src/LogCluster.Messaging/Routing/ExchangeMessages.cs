@@ -51,6 +51,12 @@ internal static class ExchangeMessages
     public static ExchangeMessage Decode(ReadOnlyMemory<byte>? bytes) =>
         VersionPrefix.Decode<ExchangeMessage>(bytes ?? default) ?? throw new InvalidDataException("A stored message cannot be read.");
 
+    /// <summary>The size of key, value and headers.</summary>
+    public static long ContentBytes(this ExchangeMessage message) =>
+        (message.Key?.Length ?? 0)
+        + (message.Value?.Length ?? 0)
+        + message.Headers.Sum(header => header.Name.Length + (header.Value?.Length ?? 0L));
+
     /// <summary>The value of the last header of this name.</summary>
     public static ReadOnlyMemory<byte>? Find(this ExchangeMessage message, string name)
     {

@@ -1,6 +1,8 @@
+using System.Collections.Immutable;
 using System.Globalization;
 using Cronos;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -72,26 +74,47 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
 
     public Router Router { get; } = new(settings);
 
+    /// <summary>The owners of the targets and the source, from the same metadata as the settings.</summary>
+    public ImmutableDictionary<string, Caller> Owners { get; private init; } = [];
+
     /// <summary>Returns the reader for a topic that is an exchange, and null for any other topic.</summary>
-    public static InstructionReader? For(TopicImage topic, TopicConfigs configs) =>
-        ExchangeSettings.Of(configs) is { } settings ? new(topic.Name, settings, topic.Partitions.Count, configs.MaxMessageBytes) : null;
+    public static InstructionReader? For(TopicImage topic, TopicConfigs configs, OwnerImage owners) =>
+        ExchangeSettings.Of(configs) is { } settings
+            ? new(topic.Name, settings, topic.Partitions.Count, configs.MaxMessageBytes)
+            {
+                Owners = owners.Of(ConfigResource.Topic(topic.Name)),
+            }
+            : null;
 
     /// <summary>The reader in the settings of a topic; null unless the topic is an exchange.</summary>
     public static InstructionReader? Of(PartitionSettings settings) => settings.Rule as InstructionReader;
 
-    public RecordError? Check(in RecordBatchView batch)
+    public RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed)
     {
+        signed = null;
+        var hasCron = false;
         using var records = new RecordReader(batch);
         while (records.MoveNext())
         {
             var index = records.Current.OffsetDelta;
             var message = ExchangeMessages.CopyOf(records.Current, withValue: false);
             var fault = FaultOf(message, records.Current.BodySizeBytes);
+            if (message.IsRelayed() && !writer.IsNode)
+                fault = $"only the cluster may set the header {QueueHeaders.Relay}";
+            hasCron |= message.Cron is not null;
             if (fault is not null)
                 return new(index, $"Exchange {exchange} refuses record {index}: {fault}.");
         }
 
-        return null;
+        if (!hasCron || writer.Author is null)
+            return null;
+        signed = CronAuthors.Sign(batch, writer.Author);
+        return signed is null
+            ? new RecordError(
+                0,
+                $"Exchange {exchange} refuses {QueueHeaders.Cron} in a batch of more than {CronAuthors.BatchBytesMax} bytes."
+            )
+            : null;
     }
 
     /// <summary>Why the exchange refuses a message, as the end of a sentence; null if it takes it.</summary>
@@ -141,7 +164,8 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             return action;
         if (
             message.Headers.FindLast(header =>
-                header.Name is QueueHeaders.DelayMs or QueueHeaders.DeliverAt or QueueHeaders.DelayLevel or QueueHeaders.Cron
+                header.Name is QueueHeaders.DelayMs or QueueHeaders.DeliverAt or QueueHeaders.DelayLevel
+                || (header.Name == QueueHeaders.Cron && !IsForwarded(message))
             ) is
             { } timing
         )
@@ -178,14 +202,18 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         (Math.Min(4_096, recordBytesMax / 2) / (message.Find(QueueHeaders.Origin) is null ? 1 : 2))
         + (message.Headers.Count * OutgoingHeaderBytes);
 
-    /// <summary>A check-back or a dead letter from another exchange is not prepared again.</summary>
+    /// <summary>Another exchange has delivered the message, or it is the dead letter of a queue.</summary>
+    private bool IsForwarded(ExchangeMessage message) =>
+        message.Headers is [.., var last]
+        && (HopOf(last)?.Target == exchange || last.Name.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal));
+
+    /// <summary>A forwarded message is only data: its producer need not have any right on this exchange.</summary>
     private ExchangeAction ActionOf(ExchangeMessage message)
     {
-        var isForwarded = message.Headers is [.., var last] && HopOf(last)?.Target == exchange;
         return message.Text(QueueHeaders.Action) switch
         {
             null => ExchangeAction.Send,
-            "prepare" when isForwarded => ExchangeAction.Send,
+            _ when IsForwarded(message) => ExchangeAction.Send,
             "cancel" => ExchangeAction.Cancel,
             "replace" => ExchangeAction.Replace,
             "prepare" => ExchangeAction.Prepare,

@@ -1,33 +1,40 @@
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
-using LogCluster.Node.Partitions;
+using LogCluster.Node.Records;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
-using LogCluster.Protocol;
 using LogCluster.Records;
 
 namespace LogCluster.Messaging.Shipping;
 
-/// <summary>Sends the batches of a shipper to the leaders of their partitions, on this node or on another. Thread-safe.</summary>
-public sealed class InternalProducer(
-    PartitionTable partitions,
-    LeaderRouter router,
-    ProducerIdPool ids,
-    NodeReplication replication,
-    NodeRuntime runtime
-) : IInternalProducer
+/// <summary>Sends the batches of a shipper through a <see cref="ProduceRouter"/>. Thread-safe.</summary>
+public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, NodeReplication replication, NodeRuntime runtime)
+    : IInternalProducer
 {
-    /// <summary>The first version with topic ids, so a new topic of the same name gets nothing.</summary>
-    private const short ProduceVersion = 13;
-    private const short AllAcks = -1;
-    private const int TimeoutMs = 4_000;
     private const int RetryPauseMs = 200;
+
+    private ProduceRouter? _writes;
+
+    /// <summary>The guards for the work that comes before a write.</summary>
+    public OwnerGuard Owners
+    {
+        get => field ?? throw NotOpen();
+        private set;
+    }
 
     public MetadataImage Image => replication.Image;
 
     public RunningShippers Shippers { get; } = new(runtime.Time);
+
+    /// <summary>The guards are of a later stage of the start. Call this before the first metadata arrives.</summary>
+    public void Open(Func<LeaderRouter, ProduceRouter> writesOver, OwnerGuard owners)
+    {
+        _writes = writesOver(router);
+        Owners = owners;
+    }
 
     public async Task<long?> TryBeginAsync()
     {
@@ -37,10 +44,19 @@ public sealed class InternalProducer(
         return id;
     }
 
-    public async Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch)
+    public async Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt)
     {
-        if (!Image.TopicNamesById.TryGetValue(topicId, out var topic))
+        if (Image.FindTopic(topicId) is not { } topic)
             return ErrorCode.UnknownTopicId;
+        var writes = _writes ?? throw NotOpen();
+        var routed = new RoutedBatch(topic, batch.Partition, Encode(batch), attempt.IsAbandoned, attempt.IsRetry);
+        return await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
+    }
+
+    private static InvalidOperationException NotOpen() => new("The node has no services for records yet.");
+
+    private byte[] Encode(OutgoingBatch batch)
+    {
         using var builder = new RecordBatchBuilder
         {
             ProducerId = batch.ProducerId,
@@ -51,36 +67,7 @@ public sealed class InternalProducer(
         var wallClockMs = runtime.WallClockMs;
         foreach (var record in batch.Records)
             builder.Append(record.TimestampMs ?? wallClockMs, record.Key, record.Value, record.Headers);
-        var bytes = builder.Build().ToArray();
-        var target = new TopicIdPartition(topicId, batch.Partition);
-        return await router.CallAsync(
-            new TopicPartition(topic, batch.Partition),
-            () => AppendAsync(target, bytes),
-            leader => ProduceAsync(leader, target, bytes),
-            ErrorCode.NotLeaderOrFollower
-        );
-    }
-
-    private async Task<ErrorCode> AppendAsync(TopicIdPartition target, byte[] batch)
-    {
-        if (partitions.Find(target.TopicId, target.Partition) is not { } partition)
-            return ErrorCode.NotLeaderOrFollower;
-        var appended = partition.Producing.Append(batch, AllAcks, ProduceVersion);
-        return appended.Error != ErrorCode.None
-            ? appended.Error
-            : await partition.Producing.WaitAsync(appended, AllAcks, TimeSpan.FromMilliseconds(TimeoutMs));
-    }
-
-    private async Task<ErrorCode> ProduceAsync(NodeId leader, TopicIdPartition target, byte[] batch)
-    {
-        var request = new ProduceRequest
-        {
-            Acks = AllAcks,
-            TimeoutMs = TimeoutMs,
-            TopicData = [new() { TopicId = target.TopicId, PartitionData = [new() { Index = target.Partition, Records = batch }] }],
-        };
-        using var response = await router.SendAsync(leader, request, ProduceVersion);
-        return response.Body.Responses[0].PartitionResponses[0].ErrorCode;
+        return builder.Build().ToArray();
     }
 }
 
@@ -95,8 +82,12 @@ internal interface IInternalProducer
     Task<long?> TryBeginAsync();
 
     /// <summary>Makes one attempt with acks=all, and returns the error of that Produce.</summary>
-    Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch);
+    Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt);
 }
+
+/// <summary>The circumstances of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
+/// <param name="Owner">Null sends with the rights of the node.</param>
+public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry);
 
 /// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>
 public sealed record OutgoingRecord(

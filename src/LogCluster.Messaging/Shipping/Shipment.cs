@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Node.Authorization;
 
 namespace LogCluster.Messaging.Shipping;
 
@@ -30,6 +31,9 @@ internal interface IShipmentSource
 
     /// <summary>The topic that the records should go to now.</summary>
     string Topic { get; }
+
+    /// <summary>The records count as its writes. Null for those of the cluster, and for older work.</summary>
+    Sender? Owner { get; }
 
     bool IsEmpty { get; }
 

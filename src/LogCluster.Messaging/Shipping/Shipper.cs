@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Authorization;
 using LogCluster.Records;
 
 namespace LogCluster.Messaging.Shipping;
@@ -41,6 +42,12 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
     /// <summary>Limits the next plan. A refusal halves it, and it grows again with each shipment that arrives.</summary>
     private int _recordsMax = int.MaxValue;
 
+    /// <summary>The last owner of the source. A shipment does not get the rights of the node when its setting is removed.</summary>
+    private Sender? _owner;
+
+    /// <summary>This shipper has sent the shipment before.</summary>
+    private bool _isRetry;
+
     /// <summary>
     /// Ships until the source is empty or closed, or the node stops. The next call may begin as soon as a step has left the source empty.
     /// </summary>
@@ -65,7 +72,9 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
 
     private async Task<List<ErrorCode>> SendAsync(Shipment shipment)
     {
-        var results = await shipment.Batches.Select(batch => producer.SendAsync(shipment.TopicId, batch)).InOrderAsync();
+        var attempt = new SendAttempt(_owner, () => source.IsClosed, _isRetry);
+        _isRetry = true;
+        var results = await shipment.Batches.Select(batch => producer.SendAsync(shipment.TopicId, batch, attempt)).InOrderAsync();
         if (results.Exists(IsOutOfSequence))
             _sequences = null;
         return results;
@@ -80,6 +89,8 @@ internal sealed class Shipper(IShipmentSource source, IInternalProducer producer
             Cancel();
         else
             Apply(_shipment, results, sequences);
+        _owner = source.Owner ?? (_shipment is null ? null : _owner);
+        _isRetry &= _shipment is not null;
         var mayPlan = _shipment is null && _sequences is not null && !source.IsEmpty && !producer.Shippers.IsDraining;
         if (mayPlan && source.Plan(_recordsMax) is { } planned)
             Store(sequences.Number(planned));

@@ -7,6 +7,7 @@ public sealed class ExchangeSettings
 {
     public const string KeyPrefix = "exchange.";
     public const string TypeKey = "exchange.type";
+    public const string BindingsKey = "exchange.bindings";
 
     private readonly TopicConfigs _topic;
 
@@ -63,7 +64,7 @@ public sealed class ExchangeSettings
     public static IEnumerable<string> TargetsOf(string key, string? value) =>
         key switch
         {
-            "exchange.bindings" => ConfigDefinition.SplitList(value ?? "").Select(text => Binding.Parse(text).Topic),
+            BindingsKey => ConfigDefinition.SplitList(value ?? "").Select(text => Binding.Parse(text).Topic),
             "exchange.alternate.topic"
             or "exchange.deadletter.topic"
             or "exchange.check.topic" when value?.Trim() is { Length: > 0 } name => [name],

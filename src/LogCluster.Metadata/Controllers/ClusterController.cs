@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
@@ -124,8 +125,8 @@ public sealed class ClusterController : IStateMachine
     public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) =>
         new DirectoryAssignment(_state).Decide(request);
 
-    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request, MutatingClient? client = null) =>
-        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
+    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request, MutatingClient? client = null, Caller? caller = null) =>
+        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller)).Decide(request);
 
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) =>
         new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);
@@ -137,11 +138,14 @@ public sealed class ClusterController : IStateMachine
     public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request, MutatingClient? client = null) =>
         new PartitionCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
 
-    public Decision<IncrementalAlterConfigsResponse> AlterConfigs(IncrementalAlterConfigsRequest request) =>
-        new ConfigAlteration(Image, _state.Defaults.Config).Decide(request);
+    public Decision<IncrementalAlterConfigsResponse> AlterConfigs(IncrementalAlterConfigsRequest request, Caller? caller = null) =>
+        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller)).Decide(request);
 
-    public Decision<AlterConfigsResponse> AlterConfigs(AlterConfigsRequest request) =>
-        new ConfigAlteration(Image, _state.Defaults.Config).Decide(request);
+    public Decision<AlterConfigsResponse> AlterConfigs(AlterConfigsRequest request, Caller? caller = null) =>
+        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller)).Decide(request);
+
+    private OwnerClaims ClaimsOf(Caller? caller) =>
+        new(StandingWork.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));
 
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
         ScramAlteration.Decide(Image, request);

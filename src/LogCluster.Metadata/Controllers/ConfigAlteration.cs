@@ -13,7 +13,7 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides IncrementalAlterConfigs and AlterConfigs for the values in the metadata: those of topics, brokers, groups and client metrics. It
 /// changes a resource completely or not at all. A broker checks its own configuration before it forwards the request.
 /// </summary>
-internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
+internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, OwnerClaims claims)
 {
     private readonly List<IMetadataRecord> _records = [];
     private readonly SettingsBudget _budget = new();
@@ -26,7 +26,10 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
         {
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
             var values = ConfigChanges.Apply(image, node, resource, requested.Configs, out var fault);
-            fault ??= Change(resource, values);
+            var named = requested.Configs.Where(config =>
+                (ConfigOperation)config.ConfigOperation is ConfigOperation.Set or ConfigOperation.Append
+            );
+            fault ??= Change(resource, values, named.Select(config => (config.Name, config.Value)));
             response.Responses.Add(
                 new()
                 {
@@ -51,7 +54,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
                 values[config.Name] = config.Value!;
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
-                : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values);
+                : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values, named: []);
             response.Responses.Add(
                 new()
                 {
@@ -66,7 +69,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
         return new(response, request.ValidateOnly ? [] : _records);
     }
 
-    private Fault? Change(ConfigResource resource, SortedDictionary<string, string> values)
+    /// <param name="named">The values that the caller has set or appended one by one.</param>
+    private Fault? Change(ConfigResource resource, SortedDictionary<string, string> values, IEnumerable<(string Key, string? Value)> named)
     {
         if (FaultOf(resource, values) is { } fault)
             return fault;
@@ -77,25 +81,27 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node)
                 $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes."
             );
         var old = image.ConfigsOf(resource);
-        List<KeyValuePair<string, string?>> changes =
+        List<ConfigRecord> changes =
         [
             .. values
                 .Where(pair => old.GetValueOrDefault(pair.Key) != pair.Value)
-                .Select(pair => KeyValuePair.Create(pair.Key, (string?)pair.Value)),
-            .. old.Keys.Where(key => !values.ContainsKey(key)).Select(key => KeyValuePair.Create(key, (string?)null)),
+                .Select(pair => claims.Change(resource, pair.Key, old.GetValueOrDefault(pair.Key), pair.Value)),
+            .. old.Keys.Where(key => !values.ContainsKey(key)).Select(key => resource.ToRecord(key, null)),
+            .. named
+                .Where(setting => old.GetValueOrDefault(setting.Key) == values.GetValueOrDefault(setting.Key))
+                .Select(setting => claims.TakeOver(image, resource, setting.Key, setting.Value))
+                .OfType<ConfigRecord>(),
         ];
         if (_budget.Add(changes) is { } tooMuch)
             return tooMuch;
-        foreach (var (key, value) in changes)
-            Set(resource, key, value);
-        return null;
-    }
+        foreach (var change in changes)
+        {
+            _records.Add(change);
+            if (EligibleLeaders.RecordAfterChange(image, resource, change.Name) is { } follows)
+                _records.Add(follows);
+        }
 
-    private void Set(ConfigResource resource, string key, string? value)
-    {
-        _records.Add(resource.ToRecord(key, value));
-        if (EligibleLeaders.RecordAfterChange(image, resource, key) is { } follows)
-            _records.Add(follows);
+        return null;
     }
 
     private Fault? FaultOf(ConfigResource resource, SortedDictionary<string, string> values)
@@ -174,9 +180,15 @@ internal sealed class SettingsBudget
     private int _count;
 
     /// <summary>Adds the settings and returns null, or returns an error when they exceed the limit.</summary>
-    public Fault? Add(IReadOnlyCollection<KeyValuePair<string, string?>> settings)
+    public Fault? Add(IReadOnlyCollection<ConfigRecord> settings)
     {
-        var bytes = _bytes + settings.Sum(setting => (long)setting.Key.Length + Encoding.UTF8.GetByteCount(setting.Value ?? ""));
+        var bytes =
+            _bytes
+            + settings.Sum(setting =>
+                (long)setting.Name.Length
+                + Encoding.UTF8.GetByteCount(setting.Value ?? "")
+                + setting.Owners.Sum(claim => Encoding.UTF8.GetByteCount(claim.Owner) + claim.Topics.Sum(topic => topic.Length + 1))
+            );
         if (bytes > BytesMax)
             return new(ErrorCode.PolicyViolation, $"The settings of one request may have {BytesMax} bytes at most.");
         if (_count + settings.Count > PartitionSweep.RecordsMax)

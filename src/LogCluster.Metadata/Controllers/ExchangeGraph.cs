@@ -5,10 +5,16 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>The exchanges and their targets while one request changes them. It keeps records from going round in a circle.</summary>
+/// <summary>The exchanges, their targets and their sources while one request changes them. It keeps records from going round in a circle.</summary>
 internal sealed class ExchangeGraph(MetadataImage image)
 {
     private readonly Dictionary<string, List<string>> _added = new(StringComparer.Ordinal);
+
+    /// <summary>The exchanges that copy each topic. Only a request about an exchange collects them.</summary>
+    private ILookup<string?, string> Readers =>
+        field ??= image
+            .Configs.Keys.Where(resource => image.SourceOf(resource) is not null)
+            .ToLookup(resource => image.SourceOf(resource)?.Topic, resource => resource.Name, StringComparer.Ordinal);
 
     /// <summary>Adds the new settings of a topic and returns null, or returns INVALID_CONFIG.</summary>
     public Fault? Add(string topic, IReadOnlyDictionary<string, string> values)
@@ -39,8 +45,22 @@ internal sealed class ExchangeGraph(MetadataImage image)
         var seen = new HashSet<string>(StringComparer.Ordinal);
         if (targets.Find(target => Reaches(target, topic, seen)) is { } circular)
             return Invalid($"That would be a cycle: records for {circular} would come back to {topic}.");
-        _added[topic] = targets;
+        if (image.FindTopic(topic) is null && ExchangeSource.Parse(values.GetValueOrDefault(ExchangeSource.Key)) is { } source)
+        {
+            // The search goes on from where the targets have led.
+            if (Reaches(topic, source.Topic, seen))
+                return Invalid($"That would be a cycle: records from the source {source.Topic} would come back to it.");
+            Connect(source.Topic, [topic]);
+        }
+
+        Connect(topic, targets);
         return null;
+    }
+
+    private void Connect(string from, List<string> to)
+    {
+        if (!_added.TryAdd(from, to))
+            _added[from].AddRange(to);
     }
 
     private bool Reaches(string from, string to, HashSet<string> seen)
@@ -51,7 +71,11 @@ internal sealed class ExchangeGraph(MetadataImage image)
             if (!seen.Add(topic))
                 continue;
             // The former targets count too, because their change may still be refused.
-            foreach (var target in TargetsIn(image.ConfigsOf(ConfigResource.Topic(topic))).Concat(_added.GetValueOrDefault(topic, [])))
+            foreach (
+                var target in TargetsIn(image.ConfigsOf(ConfigResource.Topic(topic)))
+                    .Concat(Readers[topic])
+                    .Concat(_added.GetValueOrDefault(topic, []))
+            )
                 open.Push(target);
         }
 

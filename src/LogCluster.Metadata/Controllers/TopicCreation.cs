@@ -9,7 +9,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>Decides CreateTopics (KIP-4): checks each topic as Kafka does, and creates the records of the valid ones.</summary>
-internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance)
+internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance, OwnerClaims claims)
 {
     /// <summary>The most partitions that one request may create, so that they fit into one batch. Kafka has the same limit.</summary>
     public const int PartitionsPerRequestMax = 10_000;
@@ -74,7 +74,10 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, noLeader);
         if (_partitions + placement.Count > PartitionsPerRequestMax)
             return Reject(topic, TooManyPartitions);
-        if (_settings.Add([.. topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value))]) is { } tooMuch)
+        var settings = OverridesOf(topic)
+            .Select(pair => claims.Change(ConfigResource.Topic(topic.Name), pair.Key, old: null, pair.Value))
+            .ToList();
+        if (_settings.Add(settings) is { } tooMuch)
             return Reject(topic, tooMuch);
         var throttled = allowance?.Spend(placement.Count);
         if (throttled is not null)
@@ -83,7 +86,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         if (!validateOnly)
-            AddRecords(topic, id, partitions);
+            _records.AddRange([new TopicRecord { Name = topic.Name, TopicId = id }, .. settings, .. partitions]);
         return Accept(topic, id, placement);
     }
 
@@ -149,14 +152,6 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         }
 
         return null;
-    }
-
-    private void AddRecords(CreateTopicsRequest.CreatableTopic topic, Uuid id, List<PartitionRecord> partitions)
-    {
-        _records.Add(new TopicRecord { Name = topic.Name, TopicId = id });
-        foreach (var (key, value) in OverridesOf(topic))
-            _records.Add(ConfigResource.Topic(topic.Name).ToRecord(key, value));
-        _records.AddRange(partitions);
     }
 
     private CreateTopicsResponse.CreatableTopicResult Accept(

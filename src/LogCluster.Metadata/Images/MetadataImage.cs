@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 
@@ -44,6 +45,8 @@ public sealed record MetadataImage
 
     public QuotaImage Quotas { get; init; } = QuotaImage.Empty;
 
+    public OwnerImage Owners { get; init; } = OwnerImage.Empty;
+
     /// <summary>The newest level before the cluster has one.</summary>
     public short MetadataVersion => Features.GetValueOrDefault(MetadataVersions.FeatureName, MetadataVersions.Newest);
 
@@ -70,6 +73,10 @@ public sealed record MetadataImage
         Configs.GetValueOrDefault(resource, TopicConfigs.NoOverrides);
 
     public GroupConfig ConfigOfGroup(string groupId, NodeConfig node) => new(node, ConfigsOf(new(ConfigResource.GroupType, groupId)));
+
+    /// <summary>The source of an exchange; null for any resource without one.</summary>
+    public ExchangeSource? SourceOf(ConfigResource resource) =>
+        ExchangeSource.Parse(ConfigsOf(resource).GetValueOrDefault(ExchangeSource.Key));
 
     public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }

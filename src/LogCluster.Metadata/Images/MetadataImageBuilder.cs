@@ -205,6 +205,7 @@ public sealed class MetadataImageBuilder
             Topics = _image.Topics.Remove(name),
             TopicNamesById = _image.TopicNamesById.Remove(topicId),
             Configs = _image.Configs.Remove(ConfigResource.Topic(name)),
+            Owners = _image.Owners.Without(ConfigResource.Topic(name)),
         };
         ChangedTopics.Add(topicId);
     }
@@ -214,7 +215,11 @@ public sealed class MetadataImageBuilder
         var resource = new ConfigResource(config.ResourceType, config.ResourceName);
         var values = _image.ConfigsOf(resource);
         values = config.Value is { } value ? values.SetItem(config.Name, value) : values.Remove(config.Name);
-        _image = _image with { Configs = values.IsEmpty ? _image.Configs.Remove(resource) : _image.Configs.SetItem(resource, values) };
+        _image = _image with
+        {
+            Configs = values.IsEmpty ? _image.Configs.Remove(resource) : _image.Configs.SetItem(resource, values),
+            Owners = _image.Owners.With(resource, config, values),
+        };
         if (resource.Type == ConfigResource.TopicType && _image.FindTopic(resource.Name) is { } topic)
             ChangedTopics.Add(topic.Id);
     }

@@ -31,7 +31,7 @@ public static class MetadataImageRecords
         foreach (var (resource, values) in image.Configs)
         {
             foreach (var (name, value) in values)
-                yield return resource.ToRecord(name, value);
+                yield return image.Owners.RecordOf(resource, name, value);
         }
 
         // It does not matter which broker received the last block.

@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Rules;
 
@@ -122,44 +121,52 @@ public readonly struct Access
         return bits;
     }
 
-    /// <summary>
-    /// The cluster delivers with its own permissions, so the caller that names the target of an exchange needs WRITE on it. A source needs
-    /// READ.
-    /// </summary>
-    public Fault? CheckTargets(IEnumerable<(string Key, string? Value)> settings)
-    {
-        foreach (var (_, value) in settings.Where(setting => setting.Key == ExchangeSource.Key))
-        {
-            if (CheckSource(value) is { } denial)
-                return denial;
-        }
+    /// <summary>Checks the rights for the <see cref="StandingWork"/> in the settings of a new topic.</summary>
+    public Fault? CheckWorkOfNew(string topic, List<(string Key, string? Value)> settings) =>
+        CheckWork(
+            ConfigResource.Topic(topic),
+            settings,
+            ExchangeSource.Parse(settings.FindLast(setting => setting.Key == ExchangeSource.Key).Value)
+        );
 
-        foreach (var target in settings.SelectMany(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value)))
+    /// <summary>The same for values that a resource gets. While this node does not know an exchange, it cannot know its source.</summary>
+    public Fault? CheckAddedWork(ConfigResource resource, List<(string Key, string? Value)> settings)
+    {
+        if (IsUnlimited || !settings.Exists(setting => StandingWork.TopicsOf(setting.Key, setting.Value).Any()))
+            return null;
+        var image = _authorizer.Image;
+        return CheckWork(resource, settings, image?.SourceOf(resource))
+            ?? (resource.Type == ConfigResource.TopicType && image?.FindTopic(resource.Name) is null ? Fault.UnknownTopic : null);
+    }
+
+    /// <summary>Says which of these rights the caller lacks, as a clause; null if it has all.</summary>
+    public string? FindDenial(IEnumerable<TopicRight> rights, bool isAudited)
+    {
+        foreach (var (operation, name) in rights)
         {
-            if (Check(AclOperation.Write, Resource.Topic(target)) is { } denial)
-                return denial;
+            var topic = Resource.Topic(name);
+            if (isAudited ? Check(operation, topic) is not null : !Allows(operation, topic))
+                return $"{_caller.Principal} may not {AclWords.Of(operation)} {topic}";
         }
 
         return null;
     }
 
-    /// <summary>
-    /// A new target gets the records of the exchange and of its source, so the caller needs READ on both. While this node does not know the
-    /// exchange, it cannot know the source either.
-    /// </summary>
-    public Fault? CheckNewTarget(string exchange) =>
-        Check(AclOperation.Read, Resource.Topic(exchange))
-        ?? _authorizer.Image switch
+    private Fault? CheckWork(ConfigResource resource, List<(string Key, string? Value)> settings, ExchangeSource? source)
+    {
+        var rights =
+            from setting in settings
+            from topic in StandingWork.TopicsOf(setting.Key, setting.Value)
+            from right in StandingWork.RightsFor(resource, setting.Key, topic, source)
+            select right;
+        foreach (var (operation, topic) in rights)
         {
-            _ when IsUnlimited => null,
-            { } image when image.FindTopic(exchange) is not null => CheckSource(
-                image.ConfigsOf(ConfigResource.Topic(exchange)).GetValueOrDefault(ExchangeSource.Key)
-            ),
-            _ => Fault.UnknownTopic,
-        };
+            if (Check(operation, Resource.Topic(topic)) is { } denial)
+                return denial;
+        }
 
-    private Fault? CheckSource(string? setting) =>
-        ExchangeSource.Parse(setting) is { } source ? Check(AclOperation.Read, Resource.Topic(source.Topic)) : null;
+        return null;
+    }
 
     /// <summary>True if an ACL of this user names a host, and could let it do more from another one. So no proxy may act for it.</summary>
     public bool MayDoMoreElsewhere()

@@ -25,5 +25,7 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 
     public bool IsReady => policy is null || _image is not null;
 
-    public Access AccessOf(in Client client) => new(this, client.Caller, client.Request);
+    public Access AccessOf(in Client client) => AccessOf(client.Sender);
+
+    public Access AccessOf(in Sender sender) => new(this, sender.Caller, sender.Request);
 }

@@ -13,5 +13,17 @@ namespace LogCluster.Node.Authorization;
 public readonly record struct Client(Caller Caller, string? ClientId, string Request, Connection Connection)
 {
     /// <summary>The client as quotas see it.</summary>
+    public QuotaEntity Entity => Sender.Entity;
+
+    public Sender Sender => new(Caller, ClientId, Request);
+}
+
+/// <summary>A <see cref="Client"/> without its connection, or the owner of work that the node does later.</summary>
+/// <param name="Request">The name of the request or the work, for the audit log.</param>
+public readonly record struct Sender(Caller Caller, string? ClientId, string Request)
+{
     public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+
+    /// <summary>The sender of standing work; null if that has no owner.</summary>
+    public static Sender? Of(Caller? owner, string work) => owner is null ? null : new(owner, ClientId: null, work);
 }

@@ -30,16 +30,16 @@ public sealed class ControllerClient(
 
     private volatile bool _isDisposed;
 
-    public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request, ClientCall call) =>
+    internal Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
             call,
             response => First(response.Topics, topic => topic.ErrorCode),
-            machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6))
+            machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6), call.Caller)
         );
 
     /// <summary>Creates topics in this broker's own name.</summary>
-    public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
+    internal Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
 
     public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request, ClientCall call) =>
@@ -58,7 +58,7 @@ public sealed class ControllerClient(
             machine => machine.DeleteAcls(request)
         );
 
-    public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
+    internal Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,
             call,
@@ -79,7 +79,7 @@ public sealed class ControllerClient(
             request,
             call,
             response => First(response.Responses, resource => resource.ErrorCode),
-            machine => machine.AlterConfigs(request)
+            machine => machine.AlterConfigs(request, call.Caller)
         );
 
     public Task<AlterConfigsResponse> AlterConfigsAsync(AlterConfigsRequest request, ClientCall call) =>
@@ -87,7 +87,7 @@ public sealed class ControllerClient(
             request,
             call,
             response => First(response.Responses, resource => resource.ErrorCode),
-            machine => machine.AlterConfigs(request)
+            machine => machine.AlterConfigs(request, call.Caller)
         );
 
     public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request, ClientCall call) =>
@@ -351,6 +351,10 @@ public static class ControllerFaults
 {
     public static bool IsControllerFault(this Exception fault) =>
         fault is IOException or LeaderUnavailableException or CommandFailedException;
+
+    /// <summary>Whether <see cref="Of"/> gives this error.</summary>
+    public static bool Includes(ErrorCode error) =>
+        error is ErrorCode.NotController or ErrorCode.KafkaStorageError or ErrorCode.UnknownServerError;
 
     /// <summary>NOT_CONTROLLER, on which clients retry, unless the failure is this node's own.</summary>
     public static Fault Of(Exception fault) =>

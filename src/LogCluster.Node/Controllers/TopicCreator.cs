@@ -13,26 +13,24 @@ namespace LogCluster.Node.Controllers;
 public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
 {
     /// <summary>Creates the topics that a client asks for.</summary>
-    public Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
+    internal Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
         controller.CreateTopicsAsync(Completed(request), call);
 
-    /// <param name="call">The client that wants the topics; null for those that this broker needs itself.</param>
-    public Task<CreateTopicsResponse> CreateWithDefaultsAsync(IEnumerable<string> names, ClientCall? call)
-    {
-        var topics = names.Select(name => new CreateTopicsRequest.CreatableTopic
+    /// <summary>A topic with the default numbers of partitions and replicas.</summary>
+    public static CreateTopicsRequest.CreatableTopic WithDefaults(string name) =>
+        new()
         {
             Name = name,
             NumPartitions = -1,
             ReplicationFactor = -1,
-        });
-        var request = Completed(new() { Topics = [.. topics] });
-        return call is { } client
-            ? controller.CreateTopicsAsync(request, client with { Version = ApiVersions.Get(ApiKey.CreateTopics).HighestStableVersion })
-            : controller.CreateTopicsAsync(request);
-    }
+        };
+
+    /// <summary>Creates an internal topic in this broker's own name.</summary>
+    internal Task<CreateTopicsResponse> CreateAsync(InternalTopic kind) =>
+        controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));
 
     /// <summary>Creates a topic that this broker needs itself. The metadata shows the result.</summary>
-    public async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
+    internal async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
     {
         try
         {

@@ -28,7 +28,7 @@ public sealed class CoordinatorTopic(
             return found;
         try
         {
-            var response = await creator.CreateWithDefaultsAsync([kind.Name], call: null);
+            var response = await creator.CreateAsync(kind);
             if (response.Topics is [{ ErrorCode: ErrorCode.None or ErrorCode.TopicAlreadyExists }])
                 await metadata.WaitUntilAsync(image => image.FindTopic(kind.Name) is not null);
             else if (response.Topics is [var refused])

@@ -56,7 +56,7 @@ public static class TopicSettings
         };
         return new PartitionSettings(log, validation, topic.MinInsyncReplicas)
         {
-            Rule = ruleOf(named, topic),
+            Rule = ruleOf(named, topic, image.Owners),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)
                 : ThrottledPartitions.All,
@@ -89,4 +89,4 @@ public static class TopicSettings
 }
 
 /// <summary>Returns the rule that each record of a topic must keep, such as valid headers for an exchange; null if there is none.</summary>
-public delegate IRecordRule? RecordRuleOf(TopicImage topic, TopicConfigs configs);
+public delegate IRecordRule? RecordRuleOf(TopicImage topic, TopicConfigs configs, OwnerImage owners);

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
@@ -22,6 +23,12 @@ public sealed class ClientQuotas : IConnectionRates
     private readonly QuotaMetrics? _metrics;
     private readonly QuotaAccounts<SampledRate> _accounts;
     private readonly SampledRate _connections;
+
+    /// <summary>Until which time, in ms, the bytes that wait in <see cref="PayAsync"/> use up a quota.</summary>
+    private readonly QuotaAccounts<StrongBox<(Quota Quota, double UntilMs)>> _reserved = new(
+        () => new(),
+        (reserved, monotonicMs) => reserved.Value.UntilMs < monotonicMs
+    );
 
     public ClientQuotas(MetadataCache metadata, LiveConfig live, Authorizer authorizer, TimeProvider time, QuotaMetrics? metrics)
     {
@@ -50,8 +57,7 @@ public sealed class ClientQuotas : IConnectionRates
     public RequestUsage? BeginRequest(in Client client, bool isProduce) =>
         Image.IsEmpty || (!isProduce && IsNode(client)) ? null : new(this, client, Image.For(client.Entity, QuotaKeys.RequestTime));
 
-    internal void ChargeProduced(in Client client, long bytes) =>
-        ChargeAndPause(client, Image.IsEmpty ? null : Image.For(client.Entity, QuotaKeys.Produce), bytes);
+    internal void ChargeProduced(in Client client, long bytes) => ChargeAndPause(client, QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
 
     internal void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
 
@@ -59,8 +65,46 @@ public sealed class ClientQuotas : IConnectionRates
     /// The most bytes for one response: a sample's worth, so that a consumer gets an even flow instead of a large response and a long
     /// pause.
     /// </summary>
-    public int FetchBytesMax(in Client client) =>
-        FetchQuotaOf(client) is { } quota ? (int)Math.Clamp(quota.Rate * SampleMs / 1_000, 1, int.MaxValue) : int.MaxValue;
+    public int FetchBytesMax(in Client client) => BytesPerSample(FetchQuotaOf(client));
+
+    internal int BytesPerSample(Quota? quota) =>
+        quota is { } limit ? (int)Math.Clamp(limit.Rate * SampleMs / 1_000, 1, int.MaxValue) : int.MaxValue;
+
+    internal Quota? QuotaOf(in Sender sender, string key) => Image.IsEmpty ? null : Image.For(sender.Entity, key);
+
+    /// <summary>
+    /// Charges bytes that have no connection to mute, and waits until the quota covers them. A rate forgets a debt after a few samples, so
+    /// each call also waits behind the earlier ones: a thousand outboxes get no more than one. A changed quota counts at once.
+    /// </summary>
+    /// <param name="isAbandoned">Ends the wait. It is asked once in each sample.</param>
+    internal async ValueTask PayAsync(Sender sender, string key, long bytes, Func<bool> isAbandoned)
+    {
+        while (QuotaOf(sender, key) is { } quota)
+        {
+            var pauseMs = Math.Max(Charge(quota, sender.Entity, bytes), Reserve(quota, sender.Entity, bytes));
+            if (pauseMs >= 1)
+                _metrics?.Throttled(key, pauseMs);
+            for (; QuotaOf(sender, key) == quota; pauseMs -= SampleMs)
+            {
+                if (pauseMs < 1 || isAbandoned())
+                    return;
+                await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(pauseMs, SampleMs)), Time);
+            }
+        }
+    }
+
+    /// <summary>Returns the ms until all bytes so far have had their time. One sample's worth may pass at once.</summary>
+    private double Reserve(Quota quota, QuotaEntity client, long bytes)
+    {
+        lock (_lock)
+        {
+            var monotonicMs = MonotonicMs;
+            var reserved = _reserved.Open(quota, client, monotonicMs);
+            var fromMs = reserved.Value.Quota == quota ? Math.Max(reserved.Value.UntilMs, monotonicMs) : monotonicMs;
+            reserved.Value = (quota, fromMs + (bytes * 1_000 / quota.Rate));
+            return reserved.Value.UntilMs - monotonicMs - SampleMs;
+        }
+    }
 
     /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
     public bool HasFetchDebt(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
@@ -68,7 +112,7 @@ public sealed class ClientQuotas : IConnectionRates
     private Quota? FetchQuotaOf(in Client client) => Image.IsEmpty || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);
 
     /// <summary>Nodes send a bare number as their client id only to controllers, so here it is the id of a client.</summary>
-    private bool IsNode(in Client client) =>
+    internal bool IsNode(in Client client) =>
         client.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(client.ClientId) && _authorizer.AccessOf(client).IsNode;
 
     private void ChargeAndPause(in Client client, Quota? quota, long bytes)

@@ -20,6 +20,7 @@ namespace LogCluster.Node.Records;
 /// <item>Each batch is appended, unless its topic is internal: only coordinators write there.</item>
 /// <item><see cref="AcknowledgeAsync"/> waits for the replicas or the disk.</item>
 /// </list>
+/// It serves the partitions that this node leads. A <see cref="ProduceRouter"/> reaches those of any node.
 /// </summary>
 public sealed class ProduceService(RecordContext node, PartitionVerifier verifier, LiveConfig config)
 {
@@ -32,9 +33,24 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
     /// </summary>
     public ValueTask AppendAsync(in Client client, ProduceCall call)
     {
-        call.StartedAt = node.Time.GetTimestamp();
+        var isNode = node.Quotas.IsNode(client);
+        if (isNode && call.OnBehalfOf is { } caller)
+            return AppendPaidAsync(client.Sender with { Caller = caller }, call);
         node.Quotas.ChargeProduced(client, call.SizeBytes);
-        Authorize(client, call);
+        if (!isNode)
+            return AppendPaidAsync(client.Sender, call);
+        Authorize(client.Sender, call);
+        return AppendPaidAsync(sender: null, call);
+    }
+
+    /// <summary>All steps but the quota.</summary>
+    /// <param name="sender">Null for the cluster itself.</param>
+    internal ValueTask AppendPaidAsync(Sender? sender, ProduceCall call)
+    {
+        call.StartedAt = node.Time.GetTimestamp();
+        call.Writer = new(StandingWork.AsOwner(sender?.Caller, node.Authorizer.Policy is not null), IsNode: sender is null);
+        if (sender is not null)
+            Authorize(sender.Value, call);
         var transaction = ProducedTransaction.Find(call, node.Partitions, config);
         if (transaction is { MustVerify: true })
             return VerifyAndAppendAsync(call, transaction);
@@ -66,9 +82,9 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
         node.Traffic.OnAcknowledged(call.StartedAt);
     }
 
-    private void Authorize(in Client client, ProduceCall call)
+    private void Authorize(in Sender sender, ProduceCall call)
     {
-        var access = node.Authorizer.AccessOf(client);
+        var access = node.Authorizer.AccessOf(sender);
         if (access.IsUnlimited)
             return;
         var ofTransaction = call.TransactionalId is { } id ? access.Check(AclOperation.Write, Resource.TransactionalId(id)) : null;
@@ -78,7 +94,7 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
         {
             // The batches of a topic follow each other, so a denial is audited once.
             if (checkedTopic != batch.Topic)
-                denial = ofTransaction ?? node.CheckAccess(client, AclOperation.Write, batch.Topic);
+                denial = ofTransaction ?? access.CheckTopic(AclOperation.Write, batch.Topic.IsById, batch.Topic.Id, batch.Topic.Name);
             checkedTopic = batch.Topic;
             if (denial is not null)
                 batch.Result = ProduceResult.Refused(denial.Code);
@@ -125,7 +141,13 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
             ? ProduceResult.Refused(refused.Error, refused.Message)
-            : partition.Producing.Append(MemoryMarshal.AsMemory(batch.Records.Memory), call.Acks, call.Version, verification?.Guard);
+            : partition.Producing.Append(
+                MemoryMarshal.AsMemory(batch.Records.Memory),
+                call.Acks,
+                call.Version,
+                verification?.Guard,
+                call.Writer
+            );
         if (result.Error != ErrorCode.None)
             transaction?.ExpectRetry(partition);
         return result;
@@ -145,6 +167,11 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
 /// <param name="SizeBytes">The size of the call on the wire, which counts in the client's quota.</param>
 public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string? TransactionalId, short Version, int SizeBytes)
 {
+    /// <summary>The caller for which the <see cref="ProduceRouter"/> of another node sends the call. It counts only from a node.</summary>
+    public Caller? OnBehalfOf { get; init; }
+
+    internal BatchWriter Writer { get; set; }
+
     internal long StartedAt { get; set; }
 
     /// <summary>The batches that are appended, but may not be acknowledged yet.</summary>

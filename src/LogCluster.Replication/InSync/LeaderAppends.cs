@@ -32,7 +32,7 @@ public sealed class LeaderAppends
     /// <summary>
     /// Prepares the append of a transactional batch. Null when the batch may be appended at once. For the first batch of a transaction the
     /// coordinator has to verify that the partition belongs to it. The caller then passes the guard to <see cref="Append(Memory{byte},
-    /// short, short, VerificationGuard?)"/>.
+    /// short, short, VerificationGuard?, BatchWriter)"/>.
     /// </summary>
     public VerificationGuard? StartVerification(ReadOnlySpan<byte> records)
     {
@@ -53,7 +53,13 @@ public sealed class LeaderAppends
     /// acks=all the caller then awaits <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     /// <param name="verified">For the first batch of a transaction, after its coordinator has verified the partition.</param>
-    public ProduceResult Append(Memory<byte> records, short acks, short produceVersion, VerificationGuard? verified = null)
+    public ProduceResult Append(
+        Memory<byte> records,
+        short acks,
+        short produceVersion,
+        VerificationGuard? verified = null,
+        BatchWriter writer = default
+    )
     {
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
@@ -78,8 +84,11 @@ public sealed class LeaderAppends
                     RecordErrors = batch.RecordErrors,
                 };
         }
-        if (_partition.Settings.Rule is { } rule && Check(rule, batch) is { } broken)
+        if (CheckRule(batch, writer, out var signed) is { } broken)
             return Refuse(ErrorCode.InvalidRecord, broken.Message) with { RecordErrors = [broken] };
+        // The signed batch has the codec of the topic, which the producer's version need not know.
+        if (signed is not null)
+            return Append(signed, acks, produceVersion: short.MaxValue, verified, writer with { Author = null });
         try
         {
             return AppendValidated(batch, leader.Epoch, validation, wallClockMs, verified);
@@ -109,10 +118,16 @@ public sealed class LeaderAppends
     }
 
     /// <summary>The retry of a batch that the log has must succeed, even if the rule has changed.</summary>
-    private RecordError? Check(IRecordRule rule, in ValidatedBatch batch) =>
-        !IsDuplicate(batch.Header) && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
-            ? rule.Check(view)
+    private RecordError? CheckRule(in ValidatedBatch batch, BatchWriter writer, out byte[]? signed)
+    {
+        signed = null;
+        return
+            _partition.Settings.Rule is { } rule
+            && !IsDuplicate(batch.Header)
+            && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
+            ? rule.Check(view, writer, out signed)
             : null;
+    }
 
     private ProduceResult AppendValidated(
         in ValidatedBatch batch,

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using LogCluster.Core.Security;
 using LogCluster.Records;
 using LogCluster.Storage;
 
@@ -23,8 +24,14 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
 public interface IRecordRule
 {
     /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
-    RecordError? Check(in RecordBatchView batch);
+    /// <param name="signed">The batch to append instead, if its records must name their author. It has the same sequences.</param>
+    RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed);
 }
+
+/// <summary>The sender of a batch, as an <see cref="IRecordRule"/> sees it.</summary>
+/// <param name="Author">Owns the work that the records start; null for nobody.</param>
+/// <param name="IsNode">The cluster writes in its own name.</param>
+public readonly record struct BatchWriter(Caller? Author, bool IsNode);
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>
 public sealed class ThrottledPartitions : IEquatable<ThrottledPartitions>

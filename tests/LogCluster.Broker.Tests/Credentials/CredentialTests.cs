@@ -1,4 +1,3 @@
-using System.Text;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -132,8 +131,7 @@ public sealed class CredentialTests
         async Task<TestConnection> LogInAsync(string user)
         {
             var connection = await broker.ConnectAsync();
-            await connection.CallAsync(new SaslHandshakeRequest { Mechanism = "PLAIN" }, 1);
-            await connection.CallAsync(new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes($"\0{user}\0p") }, 2);
+            await connection.LogInAsync(user);
             return connection;
         }
     }

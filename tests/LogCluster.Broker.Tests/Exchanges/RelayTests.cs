@@ -119,6 +119,14 @@ public sealed class RelayTests : IDisposable
         Assert.InRange(record.TimestampMs - dueMs, 0, 200);
     }
 
+    [Fact]
+    public void A_client_cannot_send_a_relay() =>
+        Assert.Contains(
+            "only the cluster",
+            _node.TryProduce("x", Cancellation(from: 1, _node.NowMs)).ErrorMessage,
+            StringComparison.Ordinal
+        );
+
     public void Dispose() => _node.Dispose();
 
     private void Put(int partition, string value, string? action = null) =>
@@ -127,18 +135,22 @@ public sealed class RelayTests : IDisposable
             new("order", value, action is null ? [("x-message-id", "1")] : [("x-message-id", "1"), (QueueHeaders.Action, action)])
         );
 
-    private void RelayCancellation(int from, int to, long cancelledMs) =>
-        Append(
-            to,
-            new(
-                "0",
-                "order",
-                ("x-message-id", "1"),
-                (QueueHeaders.Action, "cancel"),
-                (QueueHeaders.Relay, $"{cancelledMs}"),
-                (QueueHeaders.Origin, $"x:{from}:0:x")
-            )
+    private static TextRecord Cancellation(int from, long cancelledMs) =>
+        new(
+            "0",
+            "order",
+            ("x-message-id", "1"),
+            (QueueHeaders.Action, "cancel"),
+            (QueueHeaders.Relay, $"{cancelledMs}"),
+            (QueueHeaders.Origin, $"x:{from}:0:x")
         );
+
+    /// <summary>Without an authorizer the client id makes a node.</summary>
+    private void RelayCancellation(int from, int to, long cancelledMs)
+    {
+        _node.Use(connection => Task.FromResult(connection.ClientId = "exchanges-2"));
+        Append(to, Cancellation(from, cancelledMs));
+    }
 
     private void Append(int partition, TextRecord record)
     {

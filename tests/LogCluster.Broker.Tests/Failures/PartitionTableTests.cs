@@ -31,7 +31,7 @@ public sealed class PartitionTableTests : IDisposable
             new LiveConfig(Self, NodeConfig.Of([])),
             _directories,
             new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self)) { Changed = _ => _creating() },
-            ruleOf: (_, _) => null
+            ruleOf: (_, _, _) => null
         )
         {
             Failed = (partition, reason) => _failures.Add($"{partition}: {reason.Message}"),

@@ -26,6 +26,8 @@ public sealed class GuardedMembersTests
         ["RecordContext"] = [],
         ["SharePartition"] = [],
         ["SharePartitionTable"] = [],
+        ["ProduceRouter"] = ["WriteAsync"],
+        ["TopicService"] = ["CreateAsync", "DeleteAsync"],
         ["InternalProducer"] = [],
         ["InternalConsumer"] = [],
     };

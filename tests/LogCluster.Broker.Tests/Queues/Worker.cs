@@ -21,7 +21,7 @@ internal sealed class Worker
     public Worker(MessageBroker node, string name = "a", string group = Group)
     {
         (_node, _name, _group) = (node, name, group);
-        node.Broker.Run(connection => connection.FindCoordinatorAsync(group));
+        node.Call(new FindCoordinatorRequest { CoordinatorKeys = [group] }, version: 6);
         node.Wait(1);
         var assigned = Assert.Single(Heartbeat(epoch: 0).Assignment!.TopicPartitions);
         (_topicId, _partitions) = (assigned.TopicId, assigned.Partitions);

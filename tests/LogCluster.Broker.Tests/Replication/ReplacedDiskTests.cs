@@ -86,7 +86,7 @@ public sealed class ReplacedDiskTests
     {
         using var directories = LogDirectorySet.Open(_disk, ["/a"], new LogDirectoryOptions());
         var context = new ReplicationContext(Self, TimeProvider.System, new ImageBrokers(Self));
-        var table = new PartitionTable(new LiveConfig(Self, NodeConfig.Of([])), directories, context, ruleOf: (_, _) => null)
+        var table = new PartitionTable(new LiveConfig(Self, NodeConfig.Of([])), directories, context, ruleOf: (_, _, _) => null)
         {
             Misplaced = (_, _) => _isOffered = true,
             Failed = (_, reason) => Assert.Fail(reason.ToString()),

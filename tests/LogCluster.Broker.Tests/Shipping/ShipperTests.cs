@@ -3,6 +3,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation;
 
@@ -97,6 +98,8 @@ public sealed class ShipperTests
 
         public string Topic => "target";
 
+        public Sender? Owner => null;
+
         public bool IsEmpty => _state.Left.IsEmpty;
 
         public string? WaitReason => null;
@@ -153,7 +156,7 @@ public sealed class ShipperTests
 
         public Task<long?> TryBeginAsync() => Task.FromResult<long?>(random.Next(3) == 0 ? null : ++_lastProducerId);
 
-        public Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch)
+        public Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt)
         {
             if (topicId == Old)
                 return Task.FromResult(oldError);

@@ -17,13 +17,34 @@ internal sealed class MessageBroker : IDisposable
 
     public TestBroker Broker { get; }
 
+    /// <summary>The user of the next connection, on a node with <see cref="AclRequests.WithLogins"/>.</summary>
+    public string? User { get; set; }
+
     public long NowMs => Broker.Machine.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
     public T Use<T>(Func<TestConnection, Task<T>> call)
     {
         T result = default!;
-        Broker.Run(async () => result = await call(_connection ??= await Broker.ConnectAsync()));
+        Broker.Run(async () => result = await call(_connection ??= await ConnectAsync()));
         return result;
+    }
+
+    /// <summary>Makes some calls as another user.</summary>
+    public void As(string user, Action calls)
+    {
+        var before = (User, _connection);
+        (User, _connection) = (user, null);
+        calls();
+        Disconnect();
+        (User, _connection) = before;
+    }
+
+    private async Task<TestConnection> ConnectAsync()
+    {
+        var connection = await Broker.ConnectAsync();
+        if (User is not null)
+            await connection.LogInAsync(User);
+        return connection;
     }
 
     public TResponse Call<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)

@@ -10,6 +10,8 @@ internal sealed class TestConnection(IFrameChannel channel) : IDisposable
     private readonly Queue<(ApiKey Key, short Version, int CorrelationId)> _expected = new();
     private int _correlationId;
 
+    public string ClientId { get; set; } = "test";
+
     public async Task<TResponse> CallAsync<TRequest, TResponse>(IRequest<TRequest, TResponse> request, short version)
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
@@ -24,7 +26,7 @@ internal sealed class TestConnection(IFrameChannel channel) : IDisposable
     {
         var frame = Frame.Begin();
         var correlationId = ++_correlationId;
-        RequestHeader.Write(frame, TRequest.Key, version, correlationId, "test");
+        RequestHeader.Write(frame, TRequest.Key, version, correlationId, ClientId);
         request.Write(frame, version);
         if (expectsAnswer)
             _expected.Enqueue((TRequest.Key, version, correlationId));

@@ -1,0 +1,44 @@
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// Makes the sender of a request the owner of the <see cref="StandingWork"/> that it adds. The other entries of a list keep their owners,
+/// so an operator who adds a binding does not lend its rights to those of a tenant.
+/// </summary>
+/// <param name="owner">Null claims nothing.</param>
+internal sealed class OwnerClaims(Caller? owner)
+{
+    /// <summary>The record of a setting that changes from <paramref name="old"/>; either value may be missing.</summary>
+    public ConfigRecord Change(ConfigResource resource, string key, string? old, string? value)
+    {
+        var added =
+            key == ExchangeSettings.BindingsKey
+                ? string.Join(
+                    ',',
+                    ConfigDefinition.SplitList(value ?? "").Except(ConfigDefinition.SplitList(old ?? ""), StringComparer.Ordinal)
+                )
+                : value;
+        return Claim(resource.ToRecord(key, value), StandingWork.TopicsOf(key, added));
+    }
+
+    /// <summary>A caller takes work over by naming it again. Null if it names nothing of another owner.</summary>
+    /// <param name="named">The value that it has set or appended, which has left the setting as it is.</param>
+    public ConfigRecord? TakeOver(MetadataImage image, ConfigResource resource, string key, string? named)
+    {
+        var owners = image.Owners.Of(resource);
+        var foreign = StandingWork.TopicsOf(key, named).Where(topic => $"{owners.GetValueOrDefault(topic)}" != $"{owner}");
+        var record = Claim(resource.ToRecord(key, image.ConfigsOf(resource).GetValueOrDefault(key)), foreign);
+        return record.Owners.Count > 0 ? record : null;
+    }
+
+    private ConfigRecord Claim(ConfigRecord record, IEnumerable<string> topics)
+    {
+        if (owner is not null && topics.Distinct(StringComparer.Ordinal).ToList() is [_, ..] claimed)
+            record.Owners = [new() { Owner = $"{owner}", Topics = claimed }];
+        return record;
+    }
+}

@@ -1,0 +1,56 @@
+using System.Collections.Immutable;
+using LogCluster.Core.Security;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Images;
+
+/// <summary>
+/// The owners of all <see cref="StandingWork"/>. They travel in a tagged field of the record of their setting, which Kafka and older nodes
+/// skip. Immutable.
+/// </summary>
+public sealed class OwnerImage
+{
+    private readonly ImmutableDictionary<ConfigResource, ImmutableDictionary<string, Caller>> _owners;
+
+    private OwnerImage(ImmutableDictionary<ConfigResource, ImmutableDictionary<string, Caller>> owners) => _owners = owners;
+
+    public static OwnerImage Empty { get; } = new([]);
+
+    /// <summary>The owners of an exchange or a group, by the topics that its settings name. A topic may have none.</summary>
+    public ImmutableDictionary<string, Caller> Of(ConfigResource resource) => _owners.GetValueOrDefault(resource, []);
+
+    /// <summary>Adds the owners of a record, and forgets those of topics that no setting names any more.</summary>
+    /// <param name="values">All settings of the resource, after the record.</param>
+    internal OwnerImage With(ConfigResource resource, ConfigRecord record, IReadOnlyDictionary<string, string> values)
+    {
+        var owners = Of(resource);
+        foreach (var claim in record.Owners)
+        {
+            if (Caller.TryParse(claim.Owner) is { } owner)
+                owners = owners.SetItems(claim.Topics.Select(topic => KeyValuePair.Create(topic, owner)));
+        }
+
+        if (owners.IsEmpty)
+            return this;
+        var named = values.SelectMany(setting => StandingWork.TopicsOf(setting.Key, setting.Value));
+        owners = owners.RemoveRange(owners.Keys.Except(named, StringComparer.Ordinal));
+        return owners.IsEmpty ? Without(resource) : new(_owners.SetItem(resource, owners));
+    }
+
+    internal OwnerImage Without(ConfigResource resource) => _owners.ContainsKey(resource) ? new(_owners.Remove(resource)) : this;
+
+    /// <summary>The record of a setting for a snapshot, with the owners of all its topics.</summary>
+    internal ConfigRecord RecordOf(ConfigResource resource, string key, string value)
+    {
+        var record = resource.ToRecord(key, value);
+        if (_owners.TryGetValue(resource, out var owners))
+            record.Owners =
+            [
+                .. from topic in StandingWork.TopicsOf(key, value).Distinct(StringComparer.Ordinal)
+                where owners.ContainsKey(topic)
+                group topic by owners[topic] into owned
+                select new ConfigRecord.Ownership { Owner = $"{owned.Key}", Topics = [.. owned] },
+            ];
+        return record;
+    }
+}

@@ -1,0 +1,172 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>
+/// Creates and deletes topics for the clients of any protocol. It checks their rights, asks the controller in their name, and audits the
+/// change. Each topic gets a result, also while no controller responds. Thread-safe.
+/// </summary>
+public sealed class TopicService(
+    TopicCreator creator,
+    ControllerClient controller,
+    MetadataCache metadata,
+    Authorizer authorizer,
+    NodeConfig config
+)
+{
+    /// <summary>The first version of DeleteTopics that knows TOPIC_DELETION_DISABLED.</summary>
+    private const short DisabledErrorVersion = 3;
+
+    /// <summary>Completes when this node knows the new topics, so the client's next request finds them.</summary>
+    /// <param name="request">Loses the topics that are denied.</param>
+    /// <param name="version">The client's version of the request; by default the newest.</param>
+    public async Task<CreateTopicsResponse> CreateAsync(Sender sender, CreateTopicsRequest request, short? version = null)
+    {
+        var access = authorizer.AccessOf(sender);
+        var denied = TakeDenied(request.Topics, topic =>
+            access.CheckCreation(topic.Name)
+            ?? access.CheckWorkOfNew(topic.Name, topic.Configs.ConvertAll(setting => (setting.Name, setting.Value)))
+        );
+        var response = request.Topics.Count == 0 ? new() : await CreateAllowedAsync(request, CallOf(sender, ApiKey.CreateTopics, version));
+        foreach (var topic in response.Topics.Where(topic => topic.ErrorCode == ErrorCode.None && !request.ValidateOnly))
+            authorizer.Audit.Changed(sender.Caller, sender.Request, $"created topic/{topic.Name}");
+        foreach (var (topic, fault) in denied)
+            response.Topics.Add(
+                new()
+                {
+                    Name = topic.Name,
+                    ErrorCode = fault.Code,
+                    ErrorMessage = "Authorization failed.",
+                }
+            );
+        return response;
+    }
+
+    /// <summary>
+    /// Completes when this node has closed the logs. Otherwise it could acknowledge records for a new topic of the same name, and delete them
+    /// with the old one. The parameters are those of <see cref="CreateAsync"/>.
+    /// </summary>
+    public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
+    {
+        var access = authorizer.AccessOf(sender);
+        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero));
+        var denied = TakeDenied(request.Topics, topic => CheckDeletion(access, topic.Name, topic.TopicId));
+        var response = await DeleteAllowedAsync(request, CallOf(sender, ApiKey.DeleteTopics, version));
+        foreach (var topic in response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None))
+            authorizer.Audit.Changed(sender.Caller, sender.Request, $"deleted topic/{topic.Name}");
+        response.Responses.AddRange(deniedNames.Select(one => Refuse(one.Topic, Uuid.Zero, one.Denial)));
+        response.Responses.AddRange(denied.Select(one => Refuse(one.Topic.Name, one.Topic.TopicId, one.Denial)));
+        return response;
+    }
+
+    /// <summary>Creates a topic that standing work needs, with the rights of its owner if it has one. The metadata shows the result.</summary>
+    public Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner) =>
+        owner is null ? creator.TryCreateAsync(topic) : CreateAsync(owner.Value, new() { Topics = [topic] });
+
+    private async Task<CreateTopicsResponse> CreateAllowedAsync(CreateTopicsRequest request, ClientCall call)
+    {
+        try
+        {
+            var response = await creator.CreateAsync(request, call);
+            if (!request.ValidateOnly)
+            {
+                // Compares ids too: a former topic of the same name may still be here. Before version 7 the response has none.
+                await metadata.WaitUntilAsync(image =>
+                    response.Topics.TrueForAll(topic =>
+                        topic.ErrorCode != ErrorCode.None
+                        || (image.FindTopic(topic.Name) is { } known && (topic.TopicId.IsZero || topic.TopicId == known.Id))
+                    )
+                );
+            }
+
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            var fault = ControllerFaults.Of(e);
+            var failed = request.Topics.Select(topic => new CreateTopicsResponse.CreatableTopicResult
+            {
+                Name = topic.Name,
+                ErrorCode = fault.Code,
+                ErrorMessage = fault.Message,
+                Configs = null,
+            });
+            return new CreateTopicsResponse { Topics = [.. failed] };
+        }
+    }
+
+    private Fault? CheckDeletion(Access access, string? name, Uuid id)
+    {
+        if (access.Allows(AclOperation.Delete, Resource.Cluster))
+            return null;
+        var denial = access.CheckTopic(AclOperation.Delete, byId: name is null, id, name);
+        if (name is null)
+            return denial;
+        if (denial is null)
+            return access.Check(AclOperation.Describe, Resource.Topic(name));
+        return access.Allows(AclOperation.Describe, Resource.Topic(name)) && metadata.Current.FindTopic(name) is null
+            ? Fault.UnknownTopic
+            : denial;
+    }
+
+    private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
+    {
+        if (!config.DeleteTopicEnable)
+            return Fail(
+                request,
+                new Fault(
+                    call.Version < DisabledErrorVersion ? ErrorCode.InvalidRequest : ErrorCode.TopicDeletionDisabled,
+                    "Topic deletion is disabled."
+                )
+            );
+        try
+        {
+            var before = metadata.Current;
+            var response = await controller.DeleteTopicsAsync(request, call);
+            var deleted = response
+                .Responses.Where(result => result.ErrorCode == ErrorCode.None)
+                .Select(result => result.TopicId.IsZero ? before.FindTopic(result.Name ?? "")?.Id ?? Uuid.Zero : result.TopicId)
+                .ToList();
+            await metadata.WaitUntilAsync(image => deleted.TrueForAll(id => image.FindTopic(id) is null));
+            return response;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return Fail(request, ControllerFaults.Of(e));
+        }
+    }
+
+    private static ClientCall CallOf(Sender sender, ApiKey api, short? version) =>
+        new(sender.Caller, sender.ClientId, version ?? ApiVersions.Get(api).HighestStableVersion);
+
+    private static List<(T Topic, Fault Denial)> TakeDenied<T>(List<T> topics, Func<T, Fault?> check)
+    {
+        var results = topics.ConvertAll(topic => (Topic: topic, Denial: check(topic)));
+        topics.Clear();
+        topics.AddRange(results.Where(result => result.Denial is null).Select(result => result.Topic));
+        return [.. results.Where(result => result.Denial is not null).Select(result => (result.Topic, result.Denial!))];
+    }
+
+    private static DeleteTopicsResponse Fail(DeleteTopicsRequest request, Fault fault) =>
+        new()
+        {
+            Responses =
+            [
+                .. request.TopicNames.Select(name => Refuse(name, Uuid.Zero, fault)),
+                .. request.Topics.Select(topic => Refuse(topic.Name, topic.TopicId, fault)),
+            ],
+        };
+
+    private static DeleteTopicsResponse.DeletableTopicResult Refuse(string? name, Uuid id, Fault fault) =>
+        new()
+        {
+            Name = name,
+            TopicId = id,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+}

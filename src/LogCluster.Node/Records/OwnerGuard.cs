@@ -1,0 +1,33 @@
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// Applies the rights and quotas of an owner to the parts of its <see cref="StandingWork"/> that come before a write. Work without an
+/// owner passes. Thread-safe.
+/// </summary>
+public sealed class OwnerGuard(RecordContext node)
+{
+    public bool HasAuthorizer => node.Authorizer.Policy is not null;
+
+    /// <summary>Says which right the owner has lost, as a clause, and audits that; null if the work may go on.</summary>
+    public string? FindDenial(Sender? owner, params IEnumerable<TopicRight> rights) =>
+        owner is null ? null : node.Authorizer.AccessOf(owner.Value).FindDenial(rights, isAudited: true);
+
+    /// <summary>The most bytes to write or read at a time, so that a quota gives an even flow.</summary>
+    /// <param name="key">One of <see cref="QuotaKeys"/>.</param>
+    public int BytesMax(Sender? owner, string key) =>
+        node.Quotas.BytesPerSample(owner is null ? null : node.Quotas.QuotaOf(owner.Value, key));
+
+    /// <summary>Counts bytes as if the owner had produced them, and returns how many ms it would have to pause.</summary>
+    public int ChargeProduced(Sender? owner, long bytes) =>
+        owner is { } sender && node.Quotas.QuotaOf(sender, QuotaKeys.Produce) is { } quota
+            ? int.CreateSaturating(node.Quotas.Charge(quota, sender.Entity, bytes))
+            : 0;
+
+    /// <summary>Completes when the owner's quota covers bytes that were read for it, or when the work is abandoned.</summary>
+    public ValueTask PayFetchedAsync(Sender? owner, long bytes, Func<bool> isAbandoned) =>
+        owner is null || bytes == 0 ? default : node.Quotas.PayAsync(owner.Value, QuotaKeys.Consume, bytes, isAbandoned);
+}

@@ -1,0 +1,81 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// The guarded write to any leader, on behalf of a principal: for exchanges, dead letters, and a protocol whose clients cannot be
+/// redirected. Thread-safe. A write passes these steps:
+/// <list type="number">
+/// <item>Its topic must not be internal, and the sender needs WRITE on it. A leader of Kafka would only check the rights of this node.</item>
+/// <item>It waits until the sender's quota on this node covers it. A leader could only mute the connection that all senders share.</item>
+/// <item>The <see cref="ProduceService"/> of the leader checks the sender again, and appends with acks=all.</item>
+/// </list>
+/// Writes may overtake each other, so a caller that needs an order has one at a time for each partition.
+/// </summary>
+public sealed class ProduceRouter(RecordContext node, ProduceService local, LeaderRouter router)
+{
+    /// <summary>The first version with topic ids, so a new topic of the same name gets nothing.</summary>
+    private const short ProduceVersion = 13;
+    private const short AllAcks = -1;
+    private const int TimeoutMs = 4_000;
+
+    /// <summary>Makes one attempt, and returns the error of that Produce. After a retriable one the batch may have been appended.</summary>
+    public Task<ErrorCode> WriteAsync(Sender sender, RoutedBatch batch) => RouteAsync(sender, batch);
+
+    /// <summary>The same with the rights of this node: for the cluster's own records, and for older work without an owner.</summary>
+    public Task<ErrorCode> WriteAsNodeAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
+
+    private async Task<ErrorCode> RouteAsync(Sender? sender, RoutedBatch batch)
+    {
+        if (batch.Topic.IsInternal)
+            return ErrorCode.InvalidTopicException;
+        if (sender is { } guarded)
+        {
+            if (node.Authorizer.AccessOf(guarded).Check(AclOperation.Write, Resource.Topic(batch.Topic.Name)) is { } denial)
+                return denial.Code;
+            if (!batch.IsRetry)
+                await node.Quotas.PayAsync(guarded, QuotaKeys.Produce, batch.Bytes.Length, () => router.IsStopped || batch.IsAbandoned());
+            if (batch.IsAbandoned())
+                return ErrorCode.RequestTimedOut;
+        }
+
+        return await router.CallAsync(
+            new TopicPartition(batch.Topic.Name, batch.Partition),
+            () => AppendAsync(sender, batch),
+            leader => SendAsync(leader, sender, batch),
+            ErrorCode.NotLeaderOrFollower
+        );
+    }
+
+    private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
+    {
+        var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, batch.Bytes);
+        var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length);
+        await local.AppendPaidAsync(sender, call);
+        await local.AcknowledgeAsync(call, TimeoutMs);
+        return produced.Result.Error;
+    }
+
+    private async Task<ErrorCode> SendAsync(NodeId leader, Sender? sender, RoutedBatch batch)
+    {
+        var request = new ProduceRequest
+        {
+            Acks = AllAcks,
+            TimeoutMs = TimeoutMs,
+            TopicData = [new() { TopicId = batch.Topic.Id, PartitionData = [new() { Index = batch.Partition, Records = batch.Bytes }] }],
+            OnBehalfOf = $"{sender?.Caller}",
+        };
+        using var response = await router.SendAsync(leader, request, ProduceVersion);
+        return response.Body.Responses[0].PartitionResponses[0].ErrorCode;
+    }
+}
+
+/// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
+/// <param name="IsAbandoned">True when nobody wants the write any more. It then leaves its wait for the quota, and is not sent.</param>
+/// <param name="IsRetry">An earlier attempt has paid for it, so a partition that is offline does not use up the quota.</param>
+public sealed record RoutedBatch(TopicImage Topic, int Partition, byte[] Bytes, Func<bool> IsAbandoned, bool IsRetry = false);
