@@ -2,6 +2,7 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
+using LogCluster.Core;
 
 namespace LogCluster.Wording;
 
@@ -85,6 +86,10 @@ public static class FindingText
                 ),
 
             Finding.MessagesWait f => $"records of {f.Owner} wait: {f.Reason}",
+            Finding.RightLost f => $"an owner of {f.Work} has lost a right: {f.Denial}. Grant it, or repeat the setting as another user",
+            Finding.Ownerless f => $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. "
+                + "Repeat that setting as the user that should own it",
+            Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {f.Count} cron messages without an owner. Send them again",
             Finding.ExchangesOnTime f => $"none of {f.Count} is late",
             Finding.ExchangeNotDrained f =>
                 $"exchange {f.Name} has {f.Count} messages that Kafka would never deliver. Wait for them or cancel them: "

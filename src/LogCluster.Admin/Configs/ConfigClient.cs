@@ -72,6 +72,26 @@ public sealed class ConfigClient(Cluster cluster)
         return values;
     }
 
+    /// <summary>For whom the cluster uses the topics that exchanges or groups name. Empty without an authorizer, and on Kafka.</summary>
+    internal async Task<List<(ResourceName Work, List<DescribeConfigsResponse.Ownership> Owners)>> ReadOwnersAsync(
+        IEnumerable<ResourceName> resources
+    )
+    {
+        var owners = new List<(ResourceName, List<DescribeConfigsResponse.Ownership>)>();
+        foreach (var some in resources.Chunk(TopicsPerRequest))
+        {
+            // No key has this name, so the response has no values.
+            var request = Request(some, keys: [""]);
+            request.WantsOwners = true;
+            using var response = await (await cluster.AnyAsync()).SendAsync(request);
+            owners.AddRange(
+                response.Body.Results.Select(result => (new ResourceName(result.ResourceType, result.ResourceName), result.Owners))
+            );
+        }
+
+        return owners;
+    }
+
     /// <summary>Asks for these keys of each resource, or for all keys if none is named.</summary>
     internal static DescribeConfigsRequest Request(IEnumerable<ResourceName> resources, string[] keys)
     {

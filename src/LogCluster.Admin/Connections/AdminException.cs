@@ -35,6 +35,7 @@ public enum AdminFault
 
     /// <summary>Some dead letters do not name their origin, so a redrive needs a target.</summary>
     OriginUnknown,
+    OriginUnconfirmed,
     UserExists,
     UserUnknown,
     AclUnknown,

@@ -37,8 +37,7 @@ public sealed record DeadLetter(
     {
         if (record.Header(QueueHeaders.DeadKeyless) is not null)
             record = record with { Key = null, Headers = [.. record.Headers.Where(header => header.Key != QueueHeaders.DeadKeyless)] };
-        return DeadLetterFormat.All.Select(format => format.Read(record)).FirstOrDefault(letter => letter is not null)
-            ?? new(record, null, null, null, null, null, null, null, null);
+        return DeadLetterFormat.ReadAny(record) ?? new(record, null, null, null, null, null, null, null, null);
     }
 }
 

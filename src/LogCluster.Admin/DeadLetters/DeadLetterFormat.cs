@@ -22,8 +22,14 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             Group = $"{QueueHeaders.DeadLetterPrefix}group",
             Attempts = $"{QueueHeaders.DeadLetterPrefix}delivery.count",
             Message = $"{QueueHeaders.DeadLetterPrefix}message",
+            IsOfBroker = true,
         },
-        new("LogCluster", "x-dead-letter-*") { Topic = QueueHeaders.DeadTopic, Message = QueueHeaders.DeadReason },
+        new("LogCluster", "x-dead-letter-*")
+        {
+            Topic = QueueHeaders.DeadTopic,
+            Message = QueueHeaders.DeadReason,
+            IsOfBroker = true,
+        },
         new("Kafka Connect", "__connect.errors.*")
         {
             Topic = "__connect.errors.topic",
@@ -100,6 +106,21 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
     private string Message { get; init; } = "";
     private bool HasBinaryNumbers { get; init; }
 
+    private bool IsOfBroker { get; init; }
+
+    /// <summary>
+    /// Reads a dead letter; null if no known writer has written it. A broker puts its headers behind those of the producer, so of the
+    /// brokers' formats the last one counts.
+    /// </summary>
+    public static DeadLetter? ReadAny(ConsumedRecord record) =>
+        record
+            .Headers.Reverse()
+            .SelectMany(header => All.Where(format => format.IsOfBroker && format.Topic == header.Key))
+            .Take(1)
+            .Concat(All)
+            .Select(format => format.Read(record))
+            .FirstOrDefault(letter => letter is not null);
+
     public static DeadLetterFormat? Find(string? writer) => All.FirstOrDefault(format => format.Writer == writer);
 
     public bool IsBookkeeping(string header) =>
@@ -108,7 +129,7 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             .Any(name => name is [.. var prefix, '*'] ? header.StartsWith(prefix, StringComparison.Ordinal) : header == name);
 
     /// <summary>Reads the headers of a dead letter; null if another writer has written it.</summary>
-    public DeadLetter? Read(ConsumedRecord record)
+    private DeadLetter? Read(ConsumedRecord record)
     {
         // Wolverine writes an address such as kafka://topic/orders.
         return Text(Origin(Topic))?.Split('/')[^1] is { } topic
@@ -126,7 +147,7 @@ internal sealed record DeadLetterFormat(string Writer, string Bookkeeping)
             : null;
 
         // Each retry topic on the way may add the same headers again.
-        byte[]? Origin(string names) => Values(names)?[0];
+        byte[]? Origin(string names) => IsOfBroker ? Last(names) : Values(names)?[0];
 
         byte[]? Last(string names) => Values(names)?[^1];
 

@@ -99,7 +99,10 @@ public sealed class ExchangeClient(AdminClient admin)
             reports.Max(report => report.LateMs),
             [.. reports.SelectMany(report => report.WaitReasons).Distinct(StringComparer.Ordinal)],
             [.. PendingMessage.Of(byPartition).Take(pendingMax)]
-        );
+        )
+        {
+            OwnerlessCrons = reports.Sum(report => report.OwnerlessCrons),
+        };
     }
 
     /// <summary>Creates an exchange with as many replicas as its best replicated target, and returns its settings.</summary>
@@ -160,7 +163,11 @@ public sealed record ExchangeStatus(
     long LateMs,
     List<string> Obstacles,
     List<PendingMessage> Pending
-);
+)
+{
+    /// <summary>Cron messages that repeat although the authorizer does not know their authors.</summary>
+    internal long OwnerlessCrons { get; init; }
+}
 
 /// <summary>A message that an exchange has not delivered yet, with the time of its delivery or next check-back.</summary>
 public sealed record PendingMessage(int Partition, long Offset, string State, long DueMs, string? Id, string? Key)

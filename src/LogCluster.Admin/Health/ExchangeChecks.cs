@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Exchanges;
 
 namespace LogCluster.Admin.Health;
@@ -19,10 +20,14 @@ internal static class ExchangeChecks
         {
             var status = await client.DescribeAsync(exchange);
             var reasons = status is { Obstacles: [], LateMs: > LateMs }
-                ? [$"it is {status.LateMs / 1000} s behind, because of a backlog or an open transaction"]
+                ? [$"it is {status.LateMs / 1000} s behind, because of a backlog, a quota or an open transaction"]
                 : status.Obstacles;
             problems.AddRange(reasons.Select(reason => new Finding.MessagesWait($"exchange {exchange.Topic.Name}", reason)));
+            if (status.OwnerlessCrons > 0)
+                problems.Add(new Finding.CronsOwnerless(exchange.Topic.Name, status.OwnerlessCrons));
         }
+
+        problems.AddRange(await OwnerChecks.RunAsync(admin, exchanges.Select(exchange => ResourceName.Topic(exchange.Topic.Name))));
 
         return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);
     }

@@ -11,7 +11,8 @@ public abstract record Finding
     private Finding() { }
 
     /// <summary>Whether the finding concerns an application, a risk or the past, and so leaves the cluster healthy.</summary>
-    public bool IsWarning => this is GroupUnwell or TopologyNotReady or SingleReplicas or LogsTruncated;
+    public bool IsWarning =>
+        this is GroupUnwell or TopologyNotReady or SingleReplicas or LogsTruncated or RightLost or Ownerless or CronsOwnerless;
 
     public sealed record NoService : Finding;
 
@@ -111,6 +112,13 @@ public abstract record Finding
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
     public sealed record MessagesWait(string Owner, string Reason) : Finding;
+
+    /// <param name="Denial">A clause that names the owner and the right.</param>
+    public sealed record RightLost(ResourceName Work, string Denial) : Finding;
+
+    public sealed record Ownerless(ResourceName Work, IReadOnlyList<string> Topics) : Finding;
+
+    public sealed record CronsOwnerless(string Exchange, long Count) : Finding;
 
     public sealed record NoObstacle : Finding;
 

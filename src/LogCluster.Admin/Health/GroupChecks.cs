@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Rules.Diagnosis;
@@ -13,7 +14,9 @@ internal static class GroupChecks
         var active = groups.Where(group => group.State is not ("Empty" or "Dead")).ToList();
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
-        foreach (var queue in groups.Where(group => group.Type == "share"))
+        var queues = groups.Where(group => group.Type == "share").ToList();
+        problems.AddRange(await OwnerChecks.RunAsync(admin, queues.Select(queue => ResourceName.Group(queue.Group))));
+        foreach (var queue in queues)
         {
             if (
                 (await admin.Commits.FetchAsync(queue.Group))

@@ -21,6 +21,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     private readonly DeadLetterSender _sender = new(admin.Cluster);
     private readonly HashSet<string?> _arrived = new(StringComparer.Ordinal);
 
+    private TrustedOrigins? _trusted;
     private RefusedLetter? _firstRefused;
     private long _refusedCount;
     private long _sentCount;
@@ -36,7 +37,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 + $"The first is at offset {offset} of {partition}. {reason}"
             : "";
 
-    /// <summary>Counts the dead letters that are left to send. Refuses if one has no target, or its target does not exist.</summary>
+    /// <summary>Counts the dead letters that are left to send. Refuses if one has no target, or its target is unknown or not trusted.</summary>
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
     {
         // Counting reads the whole topic, so a mistyped target is refused first.
@@ -48,6 +49,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         if (open.Where(count => count.Kind.Topic is null).Sum(count => count.Waiting) is > 0 and var unknown)
             throw new AdminException($"{unknown} records of {query.Topic} do not name their origin.", AdminFault.OriginUnknown);
         var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
+        await RequireTrustAsync(origins);
         var metadata = await admin.Cluster.DescribeAsync(origins);
         return new(open, [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))]);
     }
@@ -83,6 +85,15 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     }
 
     public void Dispose() => _sender.Dispose();
+
+    private async Task RequireTrustAsync(IEnumerable<string?> origins)
+    {
+        foreach (var origin in origins.OfType<string>())
+        {
+            _trusted ??= await TrustedOrigins.FindAsync(admin, query);
+            _trusted.Require(origin);
+        }
+    }
 
     private async Task KeepAliveAsync(CancellationToken stop)
     {
@@ -125,6 +136,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 cancellation
             );
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
+            // A pointer makes the redrive read its origin, whatever the target is.
+            await RequireTrustAsync(letters.Where(letter => target is null || letter.IsRestored).Select(letter => letter.Topic));
             var reach = chunk[^1].Record.Offset + 1;
             var first = chunk[0].Record.Offset;
             var targets = letters.Select(TargetOf).Distinct(StringComparer.Ordinal);

@@ -15,6 +15,13 @@ public sealed class AclClient(Cluster cluster)
         return [.. response.Body.Resources.SelectMany(resource => resource.ToAcls())];
     }
 
+    /// <summary>Whether the cluster has an authorizer. It needs no permission, because a denial shows that, too.</summary>
+    internal async Task<bool> AreEnforcedAsync()
+    {
+        using var response = await (await cluster.AnyAsync()).SendAsync(new AclFilter(Principal: $"{Principal.Anonymous}").ToRequest());
+        return response.Body.ErrorCode != ErrorCode.SecurityDisabled;
+    }
+
     /// <summary>An ACL that exists is no error. If one is invalid, the others are added all the same.</summary>
     public async Task AddAsync(IReadOnlyList<Acl> acls)
     {

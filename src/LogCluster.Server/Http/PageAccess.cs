@@ -29,7 +29,9 @@ internal static class PageAccess
             .UTF8.GetString(text.Span)
             .Split('\n')
             .Where(line =>
-                IsVisible(ResourceType.Topic, ValueAfter("topic=\"", line)) && IsVisible(ResourceType.Group, ValueAfter("group=\"", line))
+                IsVisible(ResourceType.Topic, ValueAfter("topic=\"", line))
+                && IsVisible(ResourceType.Topic, ValueAfter("exchange=\"", line))
+                && IsVisible(ResourceType.Group, ValueAfter("group=\"", line))
             );
         return Encoding.UTF8.GetBytes(string.Join('\n', lines));
 

@@ -1,0 +1,44 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Exchanges;
+using LogCluster.Core;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// The topics that a redrive may read and write because a header says so. Any writer of a dead-letter topic can forge that header, and the
+/// redrive has the rights of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
+/// dead-letter topic, or the settings of an exchange. Immutable.
+/// </summary>
+/// <param name="confirmed">Null trusts all.</param>
+internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed)
+{
+    public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
+    {
+        if (query.Filter.Topic is not null || !await admin.Acls.AreEnforcedAsync())
+            return new(query.Topic, confirmed: null);
+        var ofExchanges =
+            from exchange in await new ExchangeClient(admin).FindAsync()
+            where exchange.SideTopics.Contains(query.Topic, StringComparer.Ordinal)
+            from topic in exchange.Bindings.Select(binding => binding.Split(':')[0]).Concat(exchange.SideTopics).Append(exchange.Topic.Name)
+            select topic;
+        return new(query.Topic, [.. ofExchanges]);
+    }
+
+    /// <summary>Throws <see cref="AdminException"/> for an origin that only a header names.</summary>
+    public void Require(string origin)
+    {
+        if (confirmed?.Contains(origin) == false && !IsNamedAfter(origin))
+            throw new AdminException(
+                $"Records of {deadLetterTopic} name {Excerpt.Of(origin)} as their origin, but their producer may have forged that.",
+                AdminFault.OriginUnconfirmed
+            );
+    }
+
+    private bool IsNamedAfter(string origin) =>
+        deadLetterTopic == $"dlq.{origin}"
+        || (
+            deadLetterTopic.StartsWith(origin, StringComparison.Ordinal)
+            && deadLetterTopic[origin.Length..] is ".dlq" or "-dlq" or ".DLT" or "-dlt"
+        );
+}
