@@ -238,11 +238,19 @@ public sealed class BrokerNode(
         );
 
         var identity = Identify(settings, storage);
+        var userCount = 0;
         var metadata = new MetadataCache(settings.IsBroker ? (Self, identity.IncarnationId) : null, time, (image, touched) =>
         {
             // A broker gets no image before its own registration. A controller's registration shows in the same way that it has caught up.
             if (settings.IsBroker || Authorizer.IsReady || _quorum?.IsRegisteredIn(image) == true)
                 Authorizer.Image = image;
+            if (image.Credentials.Users.Count < userCount)
+            {
+                _service?.ReviewLogins();
+                _controllerServer?.ReviewLogins();
+            }
+
+            userCount = image.Credentials.Users.Count;
             replicas.Apply(image, touched);
             _metrics?.Cluster.OnImage(Self, image, touched);
         });

@@ -145,6 +145,9 @@ internal sealed class BrokerService : IDisposable
         _server.Suspend(givesWay ? "a disk of this node does not answer" : null);
     }
 
+    /// <inheritdoc cref="ConnectionServer.ReviewLogins"/>
+    public void ReviewLogins() => _server.ReviewLogins();
+
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
     public async Task LeaveAsync()
     {

@@ -124,6 +124,7 @@ public static class EventIds
     public const int CertificatesReloaded = 6104;
     public const int CertificatesKept = 6105;
     public const int CertificateExpired = 6106;
+    public const int ManyRefusals = 6107;
 
     // 7000: transactions
     public const int TransactionsLoaded = 7001;

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Serialization;
 using LogCluster.Networking;
@@ -65,6 +66,9 @@ public sealed class HttpServer : IAsyncDisposable
 
     public WebApplication App { get; }
 
+    /// <summary>Whether only this machine can connect. Known before the first request.</summary>
+    public bool IsOnLoopback { get; private set; }
+
     /// <summary>
     /// An application that reads no files and no environment, leaves signals to the program, and accepts only exact JSON.
     /// </summary>
@@ -94,6 +98,7 @@ public sealed class HttpServer : IAsyncDisposable
         try
         {
             _sockets = ListeningSockets.Open(_endpoint.Address, Backlog);
+            IsOnLoopback = _sockets.All(socket => socket.LocalEndPoint is IPEndPoint local && IPAddress.IsLoopback(local.Address));
             foreach (var socket in _sockets)
                 App.Services.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Listen(socket.LocalEndPoint!, Configure);
             await App.StartAsync();

@@ -64,6 +64,18 @@ public sealed partial class ConnectionServer(
         }
     }
 
+    /// <summary>
+    /// Stops the requests of deleted users, before a new user can get the same name. The next sweep closes their connections.
+    /// </summary>
+    public void ReviewLogins()
+    {
+        lock (_lock)
+        {
+            foreach (var connection in _connections.Keys)
+                connection.Guard?.Review();
+        }
+    }
+
     /// <summary>Starts to listen; returns the actual address.</summary>
     public PeerAddress Listen(string name, PeerAddress address)
     {
@@ -171,8 +183,8 @@ public sealed partial class ConnectionServer(
                 // Its socket is closed, so it needs no place while its last requests wait.
                 if (connection.Closing.IsCancellationRequested)
                     _places.Remove(connection);
-                else if (connection.Guard is { IsOverdue: true })
-                    Close(connection, "it did not finish its handshake and login in time");
+                else if (connection.Guard?.Review() is { } reason)
+                    Close(connection, reason);
                 else if (connection.Idle > current.IdleMax)
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)

@@ -12,8 +12,11 @@ public interface IConnectionGuard
     /// <summary>Anonymous until a certificate or a login names the peer.</summary>
     Caller Caller { get; }
 
-    /// <summary>The peer takes too long for its handshake and login. From any thread.</summary>
-    bool IsOverdue { get; }
+    /// <summary>
+    /// Says why the connection must be closed: its login takes too long, or its user is gone. Null if it may stay. Once a review has missed
+    /// the user, no request passes any more. From any thread.
+    /// </summary>
+    string? Review();
 
     /// <summary>Runs before the first frame. Throws <see cref="IOException"/> to end the connection.</summary>
     Task OpenAsync();

@@ -49,4 +49,8 @@ public interface ILoginCalls
 public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync);
 
 /// <summary>A handshake or a login was refused, by either side. The message says why, and has no secret in it.</summary>
-public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause);
+public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause)
+{
+    /// <summary>For a wrong password: the name that the client gave, and whether such a user exists.</summary>
+    public (string User, bool IsKnown)? Guess { get; init; }
+}

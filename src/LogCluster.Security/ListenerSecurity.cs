@@ -17,8 +17,10 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
     public required FrameRestriction BeforeLogin { get; init; }
 
-    /// <summary>Called with the address and the reason of each refusal.</summary>
-    public required Action<PeerAddress, string> Refused { get; init; }
+    public required GuessThrottle Guesses { get; init; }
+
+    /// <summary>Called for each refusal with the address, the reason, and the <see cref="SaslSession.RefusedUser"/>.</summary>
+    public required Action<PeerAddress, string, string?> Refused { get; init; }
 
     public bool AdmitsStrangers => Sasl is null && Tls is not { RequiresCertificate: true };
 
@@ -27,12 +29,26 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
     private sealed class Guard(ListenerSecurity listener, IFrameChannel channel) : IConnectionGuard
     {
         private readonly long _acceptedAt = listener.Time.GetTimestamp();
-        private readonly SaslSession? _session = listener.Sasl is null ? null : new(listener.Sasl, listener.Time);
-        private volatile bool _isAdmitted;
+        private readonly SaslSession? _session = listener.Sasl is null
+            ? null
+            : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time);
+        private volatile Identity? _admitted;
+        private volatile string? _deletion;
 
         public Caller Caller { get; private set; } = Caller.Anonymous(channel.Remote.Host);
 
-        public bool IsOverdue => !_isAdmitted && listener.Time.GetElapsedTime(_acceptedAt) > listener.LoginTimeMax;
+        public string? Review()
+        {
+            if (_admitted is not { } identity)
+            {
+                var isOverdue = listener.Time.GetElapsedTime(_acceptedAt) > listener.LoginTimeMax;
+                return isOverdue ? "it did not finish its handshake and login in time" : null;
+            }
+
+            if (identity.IsDeleted?.Invoke() == true)
+                _deletion = $"the credentials with which {identity.Principal} logged in were deleted";
+            return _deletion;
+        }
 
         public async Task OpenAsync()
         {
@@ -56,6 +72,12 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
         {
             if (_session is null)
                 return null;
+            if (_deletion is { } deletion)
+            {
+                await RefuseAsync($"The connection ends, because {deletion}.");
+                return new(Response: null, IsLast: true);
+            }
+
             var reply = await _session.InspectAsync(frame.Memory);
             if (_session.Refusal is { } reason)
                 await RefuseAsync(reason);
@@ -68,12 +90,12 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
         {
             Caller = Caller with { Principal = identity.Principal, IsTokenAuthenticated = identity.IsTokenAuthenticated };
             channel.Restrict(null);
-            _isAdmitted = true;
+            _admitted = identity;
         }
 
         private Task RefuseAsync(string reason)
         {
-            listener.Refused(channel.Remote, reason);
+            listener.Refused(channel.Remote, reason, _session?.RefusedUser);
             return Task.Delay(listener.RefusalDelay, listener.Time);
         }
     }

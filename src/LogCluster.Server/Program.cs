@@ -112,12 +112,12 @@ internal static class Program
         foreach (var definition in ConfigTable.Of(ConfigScope.Broker))
         {
             var value = config.Effective(definition.Name);
-            var shown = definition.IsSensitive && value.Value is not null ? "[hidden]" : value.Value;
+            var shown = definition.WithoutSecrets(value.Value);
             Console.WriteLine($"{definition.Name}={shown}  # {value.Origin}{(definition.HasEffect ? "" : ", without effect here")}");
         }
 
         foreach (var (key, value) in config.OfListeners)
-            Console.WriteLine($"{key}={(ForeignKeys.FindSecurityKey(key)!.IsSensitive ? "[hidden]" : value.Value)}  # {value.Origin}");
+            Console.WriteLine($"{key}={ForeignKeys.FindSecurityKey(key)!.WithoutSecrets(value.Value)}  # {value.Origin}");
         foreach (var key in config.Ignored)
             Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
         if (fault is null)

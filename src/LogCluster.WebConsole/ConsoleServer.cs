@@ -17,7 +17,7 @@ public sealed class ConsoleServer : IAsyncDisposable
     {
         _server = new(endpoint, Limits, ApiJson.Default);
         _sessions = new(access, TimeProvider.System);
-        _server.App.Use(new RequestGuard(_sessions, hosts).ServeAsync);
+        _server.App.Use(new RequestGuard(_sessions, new(hosts)).ServeAsync);
         ConsoleApi.Map(_server.App, _sessions);
     }
 

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Text.Json;
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
@@ -11,8 +10,7 @@ namespace LogCluster.WebConsole;
 /// <summary>
 /// Stands before every handler: checks host, origin and session, sets the browser's policies, and puts failures into words.
 /// </summary>
-/// <param name="hosts">The allowed names. Any other could be a stranger's that resolves to this machine (DNS rebinding).</param>
-internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> hosts)
+internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
 {
     private const string Policy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -25,7 +23,8 @@ internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> 
         headers["Referrer-Policy"] = headers["Cross-Origin-Resource-Policy"] = "same-origin";
         try
         {
-            CheckHost(context.Request.Host.Host);
+            if (hosts.RefusalOf(context.Request) is { } refusal)
+                throw new RefusedException(StatusCodes.Status421MisdirectedRequest, refusal);
             if (!context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal))
             {
                 await EmbeddedPages.ServeAsync(context);
@@ -48,15 +47,6 @@ internal sealed class RequestGuard(SessionTable sessions, IReadOnlyList<string> 
                 cancellationToken: context.RequestAborted
             );
         }
-    }
-
-    private void CheckHost(string host)
-    {
-        if (!IPAddress.TryParse(host, out _) && !hosts.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
-            throw new RefusedException(
-                StatusCodes.Status421MisdirectedRequest,
-                $"The console does not serve the name {host}. Add it to logcluster.console.hosts."
-            );
     }
 
     private async Task AdmitAsync(HttpContext context)

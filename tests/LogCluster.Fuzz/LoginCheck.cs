@@ -103,7 +103,11 @@ internal sealed class LoginCheck : IScramAccounts, IDisposable
 
     private async Task<string?> LogInAsync(Random random, string mechanism, params string[] messages)
     {
-        var (session, version, nonce) = (new SaslSession(_sasl, TimeProvider.System), (short)random.Next(2), "");
+        var (session, version, nonce) = (
+            new SaslSession(_sasl, new(TimeProvider.System), "fuzzer", TimeProvider.System),
+            (short)random.Next(2),
+            ""
+        );
         for (var step = -1; step <= messages.Length && session.Refusal is null; step++)
         {
             var frame = Sometimes(

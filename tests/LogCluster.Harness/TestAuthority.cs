@@ -51,10 +51,11 @@ public sealed class TestAuthority : IDisposable
         string address = "127.0.0.1",
         string? usage = null,
         bool isAuthority = false,
-        X509Certificate2? issuer = null
+        X509Certificate2? issuer = null,
+        X509Certificate2? keyOf = null
     )
     {
-        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using var key = keyOf?.GetECDsaPrivateKey() ?? ECDsa.Create(ECCurve.NamedCurves.nistP256);
         var request = new CertificateRequest(subject, key, HashAlgorithmName.SHA256);
         var names = new SubjectAlternativeNameBuilder();
         names.AddIpAddress(IPAddress.Parse(address));

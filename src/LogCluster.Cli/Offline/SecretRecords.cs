@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Admin.Logs;
+using LogCluster.Core.Security;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Cli.Offline;
@@ -7,8 +8,6 @@ namespace LogCluster.Cli.Offline;
 /// <summary>Takes the secrets out of metadata records, since people paste dumps into tickets.</summary>
 internal static class SecretRecords
 {
-    private const string Hidden = "[hidden]";
-
     /// <summary>Words instead of keys, so that keys of single listeners, of plug-ins and of later versions are covered.</summary>
     private static readonly string[] Words = ["pass", "secret", "jaas", "key", "certificate", "credential", "token", "scram", "user"];
 
@@ -22,7 +21,10 @@ internal static class SecretRecords
                 break;
             case ConfigRecord { Value: not null } config
                 when Array.Exists(Words, word => config.Name.Contains(word, StringComparison.OrdinalIgnoreCase)):
-                config.Value = Hidden;
+                config.Value = Secrets.Hidden;
+                break;
+            case ConfigRecord config when Secrets.HideInUrl(config.Value) is var shown && shown != config.Value:
+                config.Value = shown;
                 break;
             default:
                 return record;
@@ -30,7 +32,7 @@ internal static class SecretRecords
 
         return record with
         {
-            Value = Encoding.UTF8.GetBytes(Hidden),
+            Value = Encoding.UTF8.GetBytes(Secrets.Hidden),
         };
     }
 }

@@ -172,7 +172,8 @@ internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConf
             Source = (sbyte)value.Source,
         };
 
-    private static string? Shown(ConfigDefinition definition, string? value) => definition.IsSensitive ? null : value;
+    private static string? Shown(ConfigDefinition definition, string? value) =>
+        definition.IsSensitive ? null : definition.WithoutSecrets(value);
 
     private static string DocumentationOf(ConfigDefinition definition) =>
         definition.HasEffect ? definition.Documentation : "Accepted for compatibility; has no effect here.";

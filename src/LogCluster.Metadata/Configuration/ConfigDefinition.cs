@@ -1,5 +1,6 @@
 using System.Globalization;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Metadata.Configuration;
 
@@ -39,8 +40,14 @@ public sealed record ConfigDefinition(
     public string? Validate(string value)
     {
         var fault = FaultOf(value, out var shown);
-        return fault is null ? null : $"Invalid value {(IsSensitive ? "[hidden]" : Excerpt.Of(shown))} for configuration {Name}: {fault}";
+        return fault is null ? null : $"Invalid value {Excerpt.Of(WithoutSecrets(shown)!)} for configuration {Name}: {fault}";
     }
+
+    /// <summary>A value of this key as it may be shown. Only the keys of brokers have URLs, and tools write other values back.</summary>
+    public string? WithoutSecrets(string? value) =>
+        IsSensitive && value is not null ? Secrets.Hidden
+        : Scope == ConfigScope.Broker ? Secrets.HideInUrl(value)
+        : value;
 
     private string? FaultOf(string value, out string shown)
     {

@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Networking;
 using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
 
@@ -8,13 +7,6 @@ namespace LogCluster.Node.Authentication;
 /// <summary>The log lines about logins and certificates.</summary>
 internal static partial class AuthenticationEvents
 {
-    [LoggerMessage(
-        EventId = EventIds.LoginRefused,
-        Level = LogLevel.Warning,
-        Message = "Refused {Remote} on the listener {Listener}: {Reason}"
-    )]
-    public static partial void LogLoginRefused(this ILogger logger, PeerAddress remote, string listener, string reason);
-
     [LoggerMessage(
         EventId = EventIds.OwnLoginFailed,
         Level = LogLevel.Warning,

@@ -33,6 +33,9 @@ public sealed class NodeAuthentication
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly Counter<long>? _failures;
+    private readonly GuessThrottle _guesses;
+    private readonly RefusalLog _refusals;
+    private readonly bool _nodesShareKey;
     private NodeSettings? _node;
     private volatile ImmutableSortedDictionary<string, TlsContext> _contexts = ImmutableSortedDictionary.Create<string, TlsContext>(
         StringComparer.Ordinal
@@ -47,6 +50,7 @@ public sealed class NodeAuthentication
     public NodeAuthentication(NodeConfig config, TimeProvider time, ILogger logger, Meter? meter)
     {
         (_time, _logger) = (time, logger);
+        (_guesses, _refusals, _nodesShareKey) = (new(time), new(logger, time), config.SslNodesShareKey);
         _settings = new SecuritySettings(key =>
             ConfigTable.Find(ConfigScope.Broker, key) is null ? config.OfListeners.GetValueOrDefault(key)?.Value : config.Text(key)
         );
@@ -85,20 +89,24 @@ public sealed class NodeAuthentication
     /// <param name="aborted">Ends the wait for the check with false.</param>
     public async Task<bool> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
     {
+        var servers = _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>().ToList();
+        var isRight = false;
         try
         {
-            foreach (var sasl in _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>())
-            {
-                if (await LoginThreads.TakeTurnAsync(() => sasl.AcceptsAsync(user, password), aborted))
-                    return true;
-            }
+            foreach (var sasl in servers.TakeWhile(_ => !isRight))
+                isRight = await LoginThreads.TakeTurnAsync(() => sasl.AcceptsAsync(user, password), aborted);
         }
         catch (OperationCanceledException)
         {
             return false;
         }
 
-        ReportRefusal(HttpListener, remote, "The user is unknown, or the password is wrong.");
+        var mayLearn = await _guesses.TryWaitAsync(remote.Host, user, isWrong: !isRight);
+        if (mayLearn && isRight)
+            return true;
+        var isKnown = servers.Exists(sasl => sasl.Knows(user));
+        var reason = mayLearn ? SaslNames.WrongPassword(user, isKnown).Message : GuessThrottle.Refusal;
+        ReportRefusal(HttpListener, remote, reason, isKnown ? user : null);
         await Task.Delay(RefusalDelay, _time, CancellationToken.None);
         return false;
     }
@@ -132,10 +140,11 @@ public sealed class NodeAuthentication
         return advertised.NamesHost ? advertised.Address : local with { Host = "localhost" };
     }
 
-    public void ReportRefusal(string listener, PeerAddress remote, string reason)
+    /// <param name="knownUser">The existing user whose password the client has tried.</param>
+    public void ReportRefusal(string listener, PeerAddress remote, string reason, string? knownUser = null)
     {
         _failures?.Add(1, LabelOf(listener));
-        _logger.LogLoginRefused(remote, listener, reason);
+        _refusals.Add(listener, remote, reason, knownUser);
     }
 
     /// <summary>Reads all certificates and secrets. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
@@ -187,15 +196,13 @@ public sealed class NodeAuthentication
         _failures?.Add(0, LabelOf(name));
         if (protocol == SecurityProtocol.Plaintext)
             return null;
-        // With SASL only the listener's own value counts (KIP-684).
-        var clientAuth = protocol.HasSasl ? settings.Prefixed(ClientAuthKey) : settings.SslClientAuth;
         var accounts = new NodeAccounts(
             () => Credentials(),
             settings.DelegationTokenSecretKey,
             node.ControllerListeners.Contains(listener) ? ToControllers.Sasl : null
         );
         return new(
-            protocol.HasTls ? new TlsServer(ContextOf(name), settings, clientAuth) : null,
+            protocol.HasTls ? new TlsServer(ContextOf(name), settings, ClientAuthOf(node, name)) : null,
             protocol.HasSasl ? new SaslServer(settings, accounts, _time) : null,
             _time
         )
@@ -203,8 +210,16 @@ public sealed class NodeAuthentication
             LoginTimeMax = settings.LoginTimeout,
             RefusalDelay = RefusalDelay,
             BeforeLogin = new(settings.SaslServerMaxReceiveSize, new MemoryBudget("logins", LoginBytesMax)),
-            Refused = (remote, reason) => ReportRefusal(name, remote, reason),
+            Guesses = _guesses,
+            Refused = (remote, reason, user) => ReportRefusal(name, remote, reason, user),
         };
+    }
+
+    /// <summary>With SASL only the listener's own value counts (KIP-684).</summary>
+    private string? ClientAuthOf(NodeSettings node, string listener)
+    {
+        var settings = _settings.OfListener(listener);
+        return node.ProtocolOf(listener).HasSasl ? settings.Prefixed(ClientAuthKey) : settings.SslClientAuth;
     }
 
     private ClientSecurity OpenClient(NodeSettings node, string listener, string mechanismKey) => Explained(listener, () =>
@@ -220,11 +235,38 @@ public sealed class NodeAuthentication
     {
         if (_contexts.TryGetValue(listener, out var known))
             return known;
-        var context = new TlsContext(_settings.OfListener(listener), _time) { Reloaded = fault => OnReloaded(listener, fault) };
+        var context = new TlsContext(_settings.OfListener(listener), _time)
+        {
+            Reloaded = fault => OnReloaded(listener, fault),
+            Renewal = RenewalOf(listener),
+            NodeKey = _nodesShareKey ? new(() => NodeContextFor(listener), IsBetweenNodes(listener)) : null,
+        };
         if (context.ExpiresAt is { } expiry && expiry < _time.GetUtcNow())
             _logger.LogCertificateExpired(listener, new Duration(_time.GetUtcNow() - expiry));
         _contexts = _contexts.Add(listener, context);
         return context;
+    }
+
+    private bool IsBetweenNodes(string listener) =>
+        _node is { } node && (listener == node.InterBrokerListener || node.Quorum.ListenerNames.Contains(listener, StringComparer.Ordinal));
+
+    /// <summary>A listener for clients may have another certificate than the one with which the nodes log in.</summary>
+    private TlsContext NodeContextFor(string listener) =>
+        !IsBetweenNodes(listener) && _node is { } node && _contexts.TryGetValue(node.InterBrokerListener, out var ofNodes)
+            ? ofNodes
+            : _contexts[listener];
+
+    private RenewalCheck RenewalOf(string listener)
+    {
+        if (_node is not { } node)
+            return new();
+        var advertised = node.AllListeners.Where(own => own.Name == listener).Select(node.Configured).FirstOrDefault(own => own.NamesHost);
+        var servesNodes = IsBetweenNodes(listener) && !node.Quorum.IsAlone;
+        return new(
+            advertised?.Address.Host,
+            servesNodes,
+            LogsInToNodes: servesNodes && ClientAuthOf(node, listener) is not (null or "none")
+        );
     }
 
     private void OnReloaded(string listener, string? fault)

@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Node.Logging;
 using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
@@ -12,16 +13,16 @@ namespace LogCluster.Node.Authorization;
 /// </summary>
 public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<long>? denials)
 {
-    /// <summary>Different denials in a period. Further ones are summarised, so that no client can fill the disk.</summary>
-    private const int DenialsMax = 1_000;
-
+    private const int UsersMax = 1_000;
+    private const int DenialsPerUserMax = 100;
     private const int ChangeBytesMax = 2_048;
 
-    private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
-
-    private readonly Lock _lock = new();
-    private readonly HashSet<(Caller, AclOperation, Resource)> _logged = [];
-    private long _periodStartedAt = time.GetTimestamp();
+    private readonly LineAllowance<(string Host, AclOperation, Resource)> _allowance = new(
+        UsersMax,
+        DenialsPerUserMax,
+        time,
+        (count, user) => LogManyDenials(logger, count, user)
+    );
 
     public void Changed(Caller caller, string request, string change) =>
         LogChangeMade(logger, caller.Principal, caller.Host, Excerpt.OfBytes(change, ChangeBytesMax), request);
@@ -30,26 +31,8 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
     {
         denials?.Add(1);
         resource = resource with { Name = Excerpt.Of(resource.Name) };
-        bool hasRoom;
-        lock (_lock)
-        {
-            if (time.GetElapsedTime(_periodStartedAt) >= Period)
-            {
-                _periodStartedAt = time.GetTimestamp();
-                _logged.Clear();
-            }
-
-            if (_logged.Contains((caller, operation, resource)))
-                return;
-            hasRoom = _logged.Count < DenialsMax;
-            if (hasRoom)
-                _logged.Add((caller, operation, resource));
-        }
-
-        if (hasRoom)
+        if (_allowance.TryTake(caller.Principal.ToString(), (caller.Host, operation, resource)))
             LogAccessDenied(logger, caller.Principal, caller.Host, AclWords.Of(operation), resource, request, decision.Explanation);
-        else
-            LogManyDenials(logger, caller.Principal, caller.Host, request);
     }
 
     [LoggerMessage(EventId = EventIds.ChangeMade, Level = LogLevel.Information, Message = "{Principal} at {Host} {Change} ({Request})")]
@@ -72,8 +55,8 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
 
     [LoggerMessage(
         EventId = EventIds.ManyDenials,
-        Level = LogLevel.Warning,
-        Message = "Too many denials to list them all, among them one of {Principal} at {Host} ({Request})"
+        Level = LogLevel.Information,
+        Message = "Left out of the last minute: {Count} more denials of {Principal}"
     )]
-    private static partial void LogManyDenials(ILogger logger, Principal principal, string host, string request);
+    private static partial void LogManyDenials(ILogger logger, long count, string principal);
 }

@@ -66,6 +66,10 @@ public sealed partial class MetadataQuorum : IDisposable
         var records = new QuorumRecords();
         var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
         _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.ToControllers, runtime.Time);
+        // The metadata has credentials. Kafka, and whatever restores a backup, may have left it readable for all.
+        runtime.Disk.HideFromOthers(log.Directory);
+        foreach (var directory in settings.LogDirectories)
+            BootstrapFile.HideFromOthers(runtime.Disk, directory);
         var snapshots = SnapshotStore.Open(runtime.Disk, log.Directory, records);
         foreach (var fault in snapshots.SetAside)
             LogSnapshotSetAside(fault);

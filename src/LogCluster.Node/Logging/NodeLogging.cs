@@ -32,7 +32,15 @@ public sealed class NodeLogging
         /// source already limits how often it repeats.
         /// </summary>
         private static bool IsNeverLeftOut(EventId eventId) =>
-            eventId.Id is EventIds.UnexpectedFailure or EventIds.CommittedRecordsLost or EventIds.AccessDenied or EventIds.ChangeMade;
+            eventId.Id
+                is EventIds.UnexpectedFailure
+                    or EventIds.CommittedRecordsLost
+                    or EventIds.AccessDenied
+                    or EventIds.ChangeMade
+                    or EventIds.ManyDenials
+                    or EventIds.ConsoleLogin
+                    or EventIds.LoginRefused
+                    or EventIds.ManyRefusals;
 
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull => output.BeginScope(state);

@@ -33,7 +33,11 @@ public static class BootstrapFile
         foreach (var user in users ?? [])
             file.Append(MetadataRecordCodec.Write(user));
         file.Complete();
+        HideFromOthers(disk, directory);
     }
+
+    /// <summary>The file may have the credentials of the first users.</summary>
+    public static void HideFromOthers(IDisk disk, string directory) => disk.HideFromOthers(Path.Combine(directory, Name));
 
     /// <summary>
     /// Reads the records for a cluster that has begun, and so hardly needs them any more. Null if the file is missing or damaged.

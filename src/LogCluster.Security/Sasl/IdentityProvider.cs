@@ -1,11 +1,15 @@
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Security.Settings;
+using LogCluster.Security.Tls;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>An address of an OAuth provider, or a file in its place. HTTPS trusts the authorities of the system. Thread-safe.</summary>
-internal sealed class IdentityProvider(SecuritySettings settings, string key)
+/// <summary>
+/// An address of an OAuth provider, or a file in its place. As in Kafka, HTTPS takes its <c>ssl.*</c> keys from the JAAS options (KIP-768),
+/// and otherwise trusts the authorities of the system. Thread-safe.
+/// </summary>
+internal sealed class IdentityProvider(SecuritySettings settings, string key, TimeProvider time)
 {
     private const int ResponseBytesMax = 1 << 20;
 
@@ -18,16 +22,22 @@ internal sealed class IdentityProvider(SecuritySettings settings, string key)
             ? address
             : throw new InvalidDataException($"{key} must begin with https:, http: or file:.");
 
+    private readonly TlsContext? _tls =
+        JaasOptions.Of(settings) is var options && options.Keys.Any(name => name.StartsWith("ssl.", StringComparison.Ordinal))
+            ? new(new SecuritySettings(options.GetValueOrDefault), time)
+            : null;
+
     public bool IsFile => _address.IsFile;
 
     /// <summary>Reads the provider's response as text. Throws <see cref="LoginException"/>.</summary>
     public async Task<string> ReadAsync(Action<HttpRequestMessage>? prepare = null)
     {
+        var tls = _tls?.ForClient(_address.IdnHost);
         try
         {
             if (IsFile)
                 return await File.ReadAllTextAsync(_address.LocalPath);
-            using var handler = new SocketsHttpHandler { ConnectCallback = OutgoingSockets.ConnectHttpAsync };
+            using var handler = new SocketsHttpHandler { ConnectCallback = OutgoingSockets.ConnectHttpAsync, SslOptions = tls?.Options };
             using var http = new HttpClient(handler) { Timeout = Patience, MaxResponseContentBufferSize = ResponseBytesMax };
             using var request = new HttpRequestMessage(HttpMethod.Get, _address);
             prepare?.Invoke(request);
@@ -43,7 +53,7 @@ internal sealed class IdentityProvider(SecuritySettings settings, string key)
                         or InvalidOperationException
             )
         {
-            throw new LoginException($"Cannot read {key}: {e.GetBaseException().Message}", e);
+            throw new LoginException($"Cannot read {key}: {tls?.Check.Fault ?? e.GetBaseException().Message}", e);
         }
     }
 

@@ -21,7 +21,7 @@ internal sealed class OAuthClient
 
     public OAuthClient(SecuritySettings settings, TimeProvider time)
     {
-        (_provider, _time) = (new IdentityProvider(settings, Key), time);
+        (_provider, _time) = (new IdentityProvider(settings, Key, time), time);
         var options = JaasOptions.Of(settings);
         if (_provider.IsFile)
             return;

@@ -8,8 +8,6 @@ namespace LogCluster.Security.Sasl;
 /// <summary>PLAIN (RFC 4616), for the options <c>user_NAME="PASSWORD"</c> of <c>sasl.jaas.config</c>. Immutable.</summary>
 public sealed class PlainServer
 {
-    private const string UserPrefix = "user_";
-
     /// <summary>Digests have one length, so the time of a comparison tells nothing about a password (CVE-2021-38153).</summary>
     private readonly Dictionary<string, byte[]> _digests;
 
@@ -17,11 +15,13 @@ public sealed class PlainServer
     {
         _digests = JaasOptions
             .Of(settings)
-            .Where(option => option.Key.StartsWith(UserPrefix, StringComparison.Ordinal))
-            .ToDictionary(option => option.Key[UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
+            .Where(option => option.Key.StartsWith(JaasOptions.UserPrefix, StringComparison.Ordinal))
+            .ToDictionary(option => option.Key[JaasOptions.UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
         if (_digests.Count == 0)
-            throw new InvalidDataException($"PLAIN has no users: name them in {JaasOptions.Key} as user_NAME=\"PASSWORD\".");
+            throw new InvalidDataException($"PLAIN has no users: name them in {JaasOptions.Key} or a JAAS file as user_NAME=\"PASSWORD\".");
     }
+
+    public bool Knows(string user) => _digests.ContainsKey(user);
 
     public bool Accepts(string user, string password) =>
         CryptographicOperations.FixedTimeEquals(DigestOf(password), _digests.GetValueOrDefault(user, new byte[SHA256.HashSizeInBytes]))
@@ -31,9 +31,10 @@ public sealed class PlainServer
     {
         if (message.Split('\0', 4) is not [var authorizationId, { Length: > 0 } user, var password])
             throw SaslNames.Malformed();
-        if (!Accepts(user, password))
-            throw SaslNames.WrongPassword(_digests.ContainsKey(user) ? user : null);
+        // First, or a refusal that is not slowed down would confirm the password.
         SaslNames.RefuseImpersonation(authorizationId, user);
+        if (!Accepts(user, password))
+            throw SaslNames.WrongPassword(user, Knows(user));
         return Task.FromResult<SaslStep>(new SaslStep.Success("", new Identity(Principal.User(user))));
     }
 

@@ -36,7 +36,7 @@ public sealed class SaslLogin : ILogin
             throw SaslNames.Unsupported(mechanismKey, Mechanism);
         var options = JaasOptions.Of(own);
         if (!options.TryGetValue("username", out var user) || !options.TryGetValue("password", out var password))
-            throw new InvalidDataException($"A login with {Mechanism} needs username and password in {JaasOptions.Key}.");
+            throw new InvalidDataException($"A login with {Mechanism} needs username and password in {JaasOptions.Key} or a JAAS file.");
         var isToken = "true".Equals(options.GetValueOrDefault("tokenauth"), StringComparison.OrdinalIgnoreCase);
         Account = isToken ? null : (user, password);
         _converse = ConversationOf(scram, user, password, isToken);

@@ -25,6 +25,9 @@ public sealed class SaslServer
     /// <summary>The mechanisms that take a name and a password.</summary>
     public IEnumerable<string> PasswordMechanisms => Offers.Select(offer => offer.Name).Where(name => name != SaslNames.OAuthBearer);
 
+    /// <summary>Whether PLAIN or SCRAM has a user of this name.</summary>
+    public bool Knows(string user) => _plain?.Knows(user) == true || _scram.Exists(scram => scram.Knows(user));
+
     /// <summary>Whether a user of PLAIN or SCRAM has this password.</summary>
     public async Task<bool> AcceptsAsync(string user, string password) =>
         _plain?.Accepts(user, password) == true

@@ -13,7 +13,8 @@ namespace LogCluster.Security.Sasl;
 /// until the session ends. If the session can expire, the same user may re-authenticate (KIP-368). After version 0 of the
 /// handshake the messages are bare frames. Not thread-safe, and unusable after a refusal.
 /// </summary>
-public sealed class SaslSession(SaslServer server, TimeProvider time)
+/// <param name="host">The address of the client.</param>
+public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string host, TimeProvider time)
 {
     /// <summary>Limits ApiVersions requests before the login. A client retries if its first version was too new.</summary>
     private const int VersionRequestsMax = 4;
@@ -30,6 +31,9 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
 
     /// <summary>Why the connection ends, for the log. The client learns less.</summary>
     public string? Refusal { get; private set; }
+
+    /// <summary>The existing user whose password the refused client has tried; null for all other refusals.</summary>
+    public string? RefusedUser { get; private set; }
 
     /// <summary>Responds to a frame that belongs to the login. Null lets the frame pass.</summary>
     public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
@@ -82,6 +86,13 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
         try
         {
             var step = await _next(Utf8.IsValid(message.Span) ? Encoding.UTF8.GetString(message.Span) : throw SaslNames.Malformed());
+            // Only passwords have no expiry. A token is too long to guess.
+            if (step is SaslStep.Success { Identity: { ExpiresAt: null, Principal.Name: var user } })
+            {
+                if (!await guesses.TryWaitAsync(host, user, isWrong: false))
+                    return TurnAway(user);
+            }
+
             var lifetimeMs = step is SaslStep.Success success ? Begin(success.Identity, _offer.SessionMax) : 0;
             _next = (step as SaslStep.Challenge)?.Next;
             var answer = Encoding.UTF8.GetBytes(step.Answer);
@@ -93,6 +104,13 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
         }
         catch (LoginException e)
         {
+            if (e.Guess is var (user, isKnown))
+            {
+                RefusedUser = isKnown ? user : null;
+                if (!await guesses.TryWaitAsync(host, user, isWrong: true))
+                    return TurnAway(RefusedUser);
+            }
+
             var response = new SaslAuthenticateResponse
             {
                 ErrorCode = ErrorCode.SaslAuthenticationFailed,
@@ -115,6 +133,13 @@ public sealed class SaslSession(SaslServer server, TimeProvider time)
         (Identity, _lifetime, _startedAt) = (identity, lifetime, time.GetTimestamp());
         // Clients put it into timers of 32 bits.
         return int.CreateSaturating(Math.Ceiling(lifetime?.TotalMilliseconds ?? 0));
+    }
+
+    /// <summary>Sends no response: clients retry after a closed connection, but give up after a failed login.</summary>
+    private GuardReply TurnAway(string? knownUser)
+    {
+        RefusedUser = knownUser;
+        return Refuse(GuessThrottle.Refusal);
     }
 
     private GuardReply Refuse(string reason, WireWriter? response = null)

@@ -19,7 +19,11 @@ public abstract record SaslStep(string Answer)
 
 /// <summary>The user that a login has proven.</summary>
 /// <param name="ExpiresAt">Of a token; null for a password.</param>
-public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsTokenAuthenticated = false);
+public sealed record Identity(Principal Principal, DateTimeOffset? ExpiresAt = null, bool IsTokenAuthenticated = false)
+{
+    /// <summary>Whether the user or the token has been deleted since; null if that cannot happen. From any thread.</summary>
+    public Func<bool>? IsDeleted { get; init; }
+}
 
 /// <summary>The names that mechanisms and their messages share.</summary>
 public static class SaslNames
@@ -50,6 +54,6 @@ public static class SaslNames
     internal static LoginException Malformed() => new("A message of the login is malformed.");
 
     /// <summary>An unknown name stays out of the log: it may be a password in the wrong field.</summary>
-    internal static LoginException WrongPassword(string? knownUser) =>
-        new(knownUser is null ? "The user or token is unknown." : $"The password of {knownUser} is wrong.");
+    public static LoginException WrongPassword(string user, bool isKnown) =>
+        new(isKnown ? $"The password of {user} is wrong." : "The user or token is unknown.") { Guess = (user, isKnown) };
 }

@@ -31,6 +31,8 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         return ScramCredential.Of(mechanism, mechanism.SaltPassword(password, salt, iterations), salt, iterations);
     }
 
+    public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
+
     /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential.</summary>
     public Task<bool> AcceptsAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>
@@ -55,7 +57,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         var (header, clientNonce) = ($"{binding},{authorizationId},", nonce[2..]);
         var fullNonce = clientNonce + ScramClient.NewNonce();
         var challenge = $"r={fullNonce},s={Convert.ToBase64String(credential.Salt)},i={credential.Iterations}";
-        var begun = new PendingLogin(header, clientNonce, fullNonce, $"{message[header.Length..]},{challenge}", credential, identity);
+        var begun = new PendingLogin(user, header, clientNonce, fullNonce, $"{message[header.Length..]},{challenge}", credential, identity);
         return new SaslStep.Challenge(challenge, last => Task.FromResult<SaslStep>(Finish(begun, last)));
     }
 
@@ -72,17 +74,28 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
             throw new LoginException("The nonce is not that of this login.");
         var transcript = Encoding.UTF8.GetBytes($"{begun.Transcript},{message[..message.LastIndexOf(',')]}");
         ScramClient.Xor(clientKey, mechanism.Hmac(begun.Credential.StoredKey, transcript));
-        if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity is null)
-            throw SaslNames.WrongPassword(begun.Identity?.Principal.Name);
+        if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity is null || !IsCurrent(begun, begun.Identity))
+            throw SaslNames.WrongPassword(begun.Identity?.Principal.Name ?? begun.User, isKnown: begun.Identity is not null);
         return new($"v={Convert.ToBase64String(mechanism.Hmac(begun.Credential.ServerKey, transcript))}", begun.Identity);
     }
+
+    /// <summary>A client may hold back its last message until its password has been changed or deleted.</summary>
+    private bool IsCurrent(PendingLogin begun, Identity identity) =>
+        identity.IsTokenAuthenticated
+            ? accounts.FindToken(begun.User) is not null
+            : accounts.FindUser(begun.User, mechanism) is { } current
+                && CryptographicOperations.FixedTimeEquals(current.StoredKey, begun.Credential.StoredKey);
 
     private async Task<(ScramCredential Credential, Identity? Identity)> FindAsync(string name, bool isToken)
     {
         if (isToken && accounts.FindToken(name) is { } token)
-            return (await LoginThreads.RunAsync(() => CredentialOf(mechanism, token.Password)), token.Owner);
+        {
+            var owner = token.Owner with { IsDeleted = () => accounts.FindToken(name) is null };
+            return (await LoginThreads.RunAsync(() => CredentialOf(mechanism, token.Password)), owner);
+        }
+
         if (!isToken && accounts.FindUser(name, mechanism) is { } credential)
-            return (credential, new Identity(Principal.User(name)));
+            return (credential, new Identity(Principal.User(name)) { IsDeleted = () => !Knows(name) });
         // A real token has a fresh salt for each login.
         return (isToken ? DecoyWith(RandomNumberGenerator.GetBytes(32)) : DecoyFor(name), null);
     }
@@ -99,6 +112,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
     private static string[] Split(string message) => message.Length <= MessageLengthMax ? message.Split(',') : [];
 
     private sealed record PendingLogin(
+        string User,
         string Header,
         string ClientNonce,
         string Nonce,

@@ -1,4 +1,3 @@
-using System.Text.Json;
 using LogCluster.Networking;
 using LogCluster.Security.Settings;
 using Microsoft.IdentityModel.Tokens;
@@ -7,7 +6,7 @@ namespace LogCluster.Security.Sasl;
 
 /// <summary>
 /// The public keys of an OAuth provider (RFC 7517). They are read for the first login, when they are old, and for an unknown key. While the
-/// provider is down the last ones count, so it holds up no start. Thread-safe.
+/// provider is down or has no keys, the last ones count, so it holds up no start. Thread-safe.
 /// </summary>
 internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
 {
@@ -17,7 +16,7 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
     private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
-    private readonly IdentityProvider _provider = new(settings, Key);
+    private readonly IdentityProvider _provider = new(settings, Key, time);
     private readonly TimeSpan _ageMax = settings.OAuthJwksEndpointRefresh;
     private volatile IList<SecurityKey> _keys = [];
     private Task<string?>? _reading;
@@ -51,11 +50,16 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
     {
         try
         {
-            _keys = new JsonWebKeySet(await _provider.ReadAsync()).GetSigningKeys();
+            var keys = new JsonWebKeySet(await _provider.ReadAsync()).GetSigningKeys();
+            // Any JSON object reads as an empty set, also the error page of a gateway.
+            if (!keys.Any(key => key is AsymmetricSecurityKey))
+                return $"{Key} has no public key for signatures.";
+            _keys = keys;
             return null;
         }
-        catch (Exception e) when (e is LoginException or ArgumentException or JsonException)
+        catch (Exception e)
         {
+            // The parser throws many types.
             return e is LoginException ? e.Message : $"{Key} has no JSON Web Key Set.";
         }
     }

@@ -2,31 +2,60 @@ using System.Text.RegularExpressions;
 
 namespace LogCluster.Security.Settings;
 
-/// <summary>Reads <c>sasl.jaas.config</c>: <c>MODULE required NAME="VALUE" ...;</c>.</summary>
+/// <summary>
+/// Reads login modules, <c>MODULE required NAME="VALUE" ...;</c>, from <c>sasl.jaas.config</c> or else from a <see cref="JaasFile"/>.
+/// </summary>
 internal static partial class JaasOptions
 {
     public const string Key = "sasl.jaas.config";
 
+    /// <summary>Begins the options that are the users of PLAIN.</summary>
+    public const string UserPrefix = "user_";
+
+    private const string PlainModule = "org.apache.kafka.common.security.plain.PlainLoginModule";
+
     private static readonly string[] Modules =
     [
-        "org.apache.kafka.common.security.plain.PlainLoginModule",
+        PlainModule,
         "org.apache.kafka.common.security.scram.ScramLoginModule",
         "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
     ];
 
-    /// <summary>Reads the options of <c>sasl.jaas.config</c>; empty if the key is not set.</summary>
+    /// <summary>Reads the options; empty if there are none. Among several modules the first value counts, as in Kafka.</summary>
     public static Dictionary<string, string> Of(SecuritySettings settings)
     {
+        if (settings.Text(Key) is { } text)
+            return Parse(WithoutComments(text), Key).Options;
+        var merged = new Dictionary<string, string>(StringComparer.Ordinal);
+        if (settings.Text(JaasFile.Key) is not { } path)
+            return merged;
+        foreach (
+            var (module, options) in JaasFile.ReadEntries(path, settings.Listener).Select(entry => Parse(entry, $"An entry of {path}"))
+        )
+        {
+            foreach (var (name, value) in options)
+            {
+                if (module == PlainModule || !name.StartsWith(UserPrefix, StringComparison.Ordinal))
+                    merged.TryAdd(name, value);
+            }
+        }
+
+        return merged;
+    }
+
+    public static string WithoutComments(string text) => QuoteOrComment().Replace(text, "${quote} ");
+
+    private static (string Module, Dictionary<string, string> Options) Parse(string entry, string source)
+    {
+        if (Entry().Match(entry) is not { Success: true, Groups: var parts })
+            throw new InvalidDataException($"{source} must have the form: MODULE required NAME=\"VALUE\" ...;");
+        var module = parts["module"].Value;
+        if (!Modules.Contains(module, StringComparer.Ordinal))
+            throw new InvalidDataException($"{source} names {module}, but LogCluster runs no Java classes.");
         var options = new Dictionary<string, string>(StringComparer.Ordinal);
-        if (settings.Text(Key) is not { } text)
-            return options;
-        if (Entry().Match(QuoteOrComment().Replace(text, "${quote} ")) is not { Success: true, Groups: var parts })
-            throw new InvalidDataException($"{Key} must have the form: MODULE required NAME=\"VALUE\" ...;");
-        if (!Modules.Contains(parts["module"].Value, StringComparer.Ordinal))
-            throw new InvalidDataException($"{Key} names {parts["module"].Value}, but LogCluster runs no Java classes.");
         foreach (var (name, value) in parts["name"].Captures.Zip(parts["value"].Captures))
             options[name.Value.Trim('"')] = Escape().Replace(value.Value, "${letter}");
-        return options;
+        return (module, options);
     }
 
     [GeneratedRegex(

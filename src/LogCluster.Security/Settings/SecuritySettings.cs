@@ -61,10 +61,14 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public string? SslEndpointIdentificationAlgorithm => Raw("ssl.endpoint.identification.algorithm");
     public string? SslKeyPassword => Text("ssl.key.password");
 
-    public SecuritySettings OfListener(string name) => new(find, $"listener.name.{name.ToLowerInvariant()}.");
+    /// <summary>The name of the listener in lower case; null for a client.</summary>
+    internal string? Listener { get; private init; }
+
+    public SecuritySettings OfListener(string name) =>
+        new(find, $"listener.name.{name.ToLowerInvariant()}.") { Listener = name.ToLowerInvariant() };
 
     public SecuritySettings OfMechanism(string name) =>
-        prefixes is [var listener] ? new(find, $"{listener}{name.ToLowerInvariant()}.", listener) : this;
+        prefixes is [var listener] ? new(find, $"{listener}{name.ToLowerInvariant()}.", listener) { Listener = Listener } : this;
 
     /// <summary>Returns the value of a key; null if it has none, or an empty one.</summary>
     public string? Text(string key) => Raw(key) is { Length: > 0 } value ? value : null;

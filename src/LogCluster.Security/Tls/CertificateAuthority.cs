@@ -18,10 +18,6 @@ public sealed class CertificateAuthority : IDisposable
 
     private const int AuthorityDays = 3_650;
 
-    private const string ServerUsage = "1.3.6.1.5.5.7.3.1";
-
-    private const string ClientUsage = "1.3.6.1.5.5.7.3.2";
-
     /// <summary>The clocks of other machines may be behind.</summary>
     private readonly DateTimeOffset _validFrom = TimeProvider.System.GetUtcNow().AddDays(-1);
     private readonly X509Certificate2 _authority;
@@ -60,7 +56,9 @@ public sealed class CertificateAuthority : IDisposable
         var request = Request(NodeSubject, key, X509KeyUsageFlags.DigitalSignature);
         request.CertificateExtensions.Add(names.Build());
         request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForEndEntity(critical: true));
-        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(ServerUsage), new Oid(ClientUsage)], critical: false));
+        request.CertificateExtensions.Add(
+            new X509EnhancedKeyUsageExtension([new Oid(PeerCheck.ServerUsage), new Oid(PeerCheck.ClientUsage)], critical: false)
+        );
         request.CertificateExtensions.Add(
             X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_authority, includeKeyIdentifier: true, includeIssuerAndSerial: false)
         );

@@ -9,12 +9,17 @@ namespace LogCluster.Security.Tls;
 /// <param name="trusted">Null for the authorities of the system.</param>
 internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfServer)
 {
+    public const string ServerUsage = "1.3.6.1.5.5.7.3.1";
+    public const string ClientUsage = "1.3.6.1.5.5.7.3.2";
+
     private const X509ChainStatusFlags Unanchored = X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot;
 
     /// <summary>The name that the certificate must have; null for any.</summary>
     public string? Host { get; init; }
 
     public bool IsOptional { get; init; }
+
+    public SharedNodeKey? NodeKey { get; init; }
 
     /// <summary>One sentence; null unless the peer was refused.</summary>
     public string? Fault { get; private set; }
@@ -29,7 +34,7 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
             TrustMode = trusted is null ? X509ChainTrustMode.System : X509ChainTrustMode.CustomRootTrust,
         };
         policy.CustomTrustStore.AddRange(trusted ?? []);
-        policy.ApplicationPolicy.Add(new Oid(isOfServer ? "1.3.6.1.5.5.7.3.1" : "1.3.6.1.5.5.7.3.2"));
+        policy.ApplicationPolicy.Add(new Oid(isOfServer ? ServerUsage : ClientUsage));
         return policy;
     }
 
@@ -37,7 +42,7 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
     {
         if (certificate is not X509Certificate2 shown || chain is null)
             Fault = IsOptional && certificate is null ? null : "The peer has shown no certificate, but one is required.";
-        else if (FaultOf(shown, chain, errors) is { } fault)
+        else if ((FaultOf(shown, chain, errors) ?? NodeKey?.FaultOf(shown)) is { } fault)
             Fault = $"The certificate {Printable(shown.Subject)} {fault}.";
         return Fault is null;
     }
@@ -48,11 +53,14 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
             return fault;
         if (Host is null || !errors.HasFlag(SslPolicyErrors.RemoteCertificateNameMismatch))
             return null;
-        var names = shown
+        return $"is not for {Host}, but for {Printable(string.Join(", ", HostsOf(shown).DefaultIfEmpty("its common name")))}";
+    }
+
+    /// <summary>The names and addresses among the alternative names of a certificate.</summary>
+    public static IEnumerable<string> HostsOf(X509Certificate2 certificate) =>
+        certificate
             .Extensions.OfType<X509SubjectAlternativeNameExtension>()
             .SelectMany(all => all.EnumerateDnsNames().Concat(all.EnumerateIPAddresses().Select(address => $"{address}")));
-        return $"is not for {Host}, but for {Printable(string.Join(", ", names.DefaultIfEmpty("its common name")))}";
-    }
 
     private string? FaultOfChain(X509Certificate2 shown, X509Chain chain)
     {

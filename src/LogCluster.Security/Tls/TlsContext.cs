@@ -22,7 +22,10 @@ public sealed class TlsContext
     private readonly SslProtocols _protocols;
     private readonly CipherSuitesPolicy? _ciphers;
     private CertificateStores _stores;
-    private Material _material;
+    private TlsMaterial _material;
+
+    /// <summary>The content of the stores while <see cref="Renewal"/> refuses it. It may only be early, so it is judged again.</summary>
+    private TlsMaterial? _candidate;
     private string? _fault;
     private long _readAt;
 
@@ -46,17 +49,22 @@ public sealed class TlsContext
         }
 
         _stores = new CertificateStores(settings);
-        _material = Material.Of(_stores);
+        _material = TlsMaterial.Of(_stores);
     }
 
     /// <summary>Learns of each change of the stores: null if it is in force, otherwise why not.</summary>
     public Action<string?>? Reloaded { get; init; }
 
+    /// <summary>Decides whether changed stores replace those in force.</summary>
+    public RenewalCheck Renewal { get; init; } = new();
+
+    /// <summary>Null if the authority alone vouches for nodes.</summary>
+    public SharedNodeKey? NodeKey { get; init; }
+
+    internal X509Certificate2? Certificate => Refresh().Own?.TargetCertificate;
+
     /// <summary>When the own certificate, or an intermediate one of its chain, expires; null without a key store.</summary>
-    public DateTimeOffset? ExpiresAt =>
-        Refresh().Own is { } own
-            ? new DateTimeOffset(own.IntermediateCertificates.Append(own.TargetCertificate).Min(link => link.NotAfter.ToUniversalTime()))
-            : null;
+    public DateTimeOffset? ExpiresAt => Refresh().Chain.Min(link => (DateTimeOffset?)link.NotAfter.ToUniversalTime());
 
     public bool HasTrustStore => _material.Trusted is not null;
 
@@ -81,7 +89,7 @@ public sealed class TlsContext
     internal async Task AcceptAsync(SslStream stream, bool asksForCertificate, bool requiresCertificate)
     {
         var material = Refresh();
-        var check = new PeerCheck(material.Trusted, isOfServer: false) { IsOptional = !requiresCertificate };
+        var check = new PeerCheck(material.Trusted, isOfServer: false) { IsOptional = !requiresCertificate, NodeKey = NodeKey };
         try
         {
             await stream.AuthenticateAsServerAsync(
@@ -118,12 +126,13 @@ public sealed class TlsContext
     private static bool IsRefusal(Exception e) =>
         e is AuthenticationException or CryptographicException or ArgumentException or IndexOutOfRangeException or NotSupportedException;
 
-    private (SslClientAuthenticationOptions Options, PeerCheck Check) ForClient(string host)
+    internal (SslClientAuthenticationOptions Options, PeerCheck Check) ForClient(string host)
     {
         var material = Refresh();
         var check = new PeerCheck(material.Trusted, isOfServer: true)
         {
             Host = _settings.SslEndpointIdentificationAlgorithm is "" ? null : host,
+            NodeKey = NodeKey,
         };
         var options = new SslClientAuthenticationOptions
         {
@@ -139,7 +148,7 @@ public sealed class TlsContext
         return (options, check);
     }
 
-    private Material Refresh()
+    private TlsMaterial Refresh()
     {
         lock (_lock)
         {
@@ -150,13 +159,19 @@ public sealed class TlsContext
             {
                 // By content: Kubernetes swaps a link above the files, and tools keep times.
                 var stores = new CertificateStores(_settings);
-                if (stores.HasSameContent(_stores))
+                if (!stores.HasSameContent(_stores))
+                {
+                    (_stores, _candidate) = (stores, null);
+                    _candidate = TlsMaterial.Of(stores);
+                }
+
+                if (_candidate is null)
                     return _material;
-                _stores = stores;
-                (_material, _fault) = (Material.Of(stores), null);
+                Renewal.Check(_material, _candidate, _time.GetUtcNow());
+                (_material, _candidate, _fault) = (_candidate, null, null);
                 Reloaded?.Invoke(null);
             }
-            catch (InvalidDataException e)
+            catch (Exception e) when (e is InvalidDataException or CryptographicException)
             {
                 if (e.Message != _fault)
                     Reloaded?.Invoke(e.Message);
@@ -185,23 +200,4 @@ public sealed class TlsContext
         Enum.TryParse<TlsCipherSuite>(name, out var suite)
             ? suite
             : throw new InvalidDataException($"ssl.cipher.suites names the unknown suite {name}.");
-
-    private sealed record Material(SslStreamCertificateContext? Own, X509Certificate2Collection? Trusted)
-    {
-        public static Material Of(CertificateStores stores)
-        {
-            var own = stores.OpenOwn();
-            try
-            {
-                return new(
-                    own is null ? null : SslStreamCertificateContext.Create(own.First(link => link.HasPrivateKey), own, offline: true),
-                    stores.OpenTrusted()
-                );
-            }
-            catch (Exception e) when (e is NotSupportedException or CryptographicException)
-            {
-                throw new InvalidDataException("The key store must have a certificate with an RSA or ECDSA key.", e);
-            }
-        }
-    }
 }

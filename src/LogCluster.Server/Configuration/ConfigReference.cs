@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 
 namespace LogCluster.Server.Configuration;
@@ -108,7 +109,7 @@ internal static class ConfigReference
         if (key.Scope != ConfigScope.Broker || !config.IsGiven(key.Name))
             return "";
         var given = config.Effective(key.Name);
-        return $"\n- your value: {(key.IsSensitive ? "[hidden]" : Shown(given.Value))} ({given.Origin})";
+        return $"\n- your value: {(key.IsSensitive ? Secrets.Hidden : Shown(key.WithoutSecrets(given.Value)))} ({given.Origin})";
     }
 
     private static string Shown(string? value) =>

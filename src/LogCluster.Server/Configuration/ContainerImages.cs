@@ -1,5 +1,6 @@
 using System.Collections;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Security.Settings;
 
 namespace LogCluster.Server.Configuration;
 
@@ -84,6 +85,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             added.Add(Default("logcluster.cluster.id", ApacheClusterId));
         if (!IsGiven("listeners") && ofKafka.FindLast(value => value.Key == "advertised.listeners") is { } advertised)
             added.Add(advertised with { Key = "listeners", Value = OnAllAddresses(advertised.Value!) });
+        if (JaasFile.PathIn(Text(JaasFile.Variable)) is { } jaasFile)
+            added.Add(new ConfigValue(JaasFile.Key, jaasFile, ConfigSource.StaticBroker, JaasFile.Variable));
         if (IsBitnami)
             added.AddRange([.. BitnamiSingleCopies.Select(key => Default(key, "1")), Default(ClientAuthKey, "required")]);
         var variables = environment.Keys.OfType<string>().Where(name => Text(name) is not null).Order(StringComparer.Ordinal).ToList();

@@ -26,9 +26,16 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private const string WaitParameter = "?wait=";
     private const int WaitSecondsMax = 600;
 
-    public void Map(WebApplication app)
+    /// <param name="hosts">Counts only on loopback. Elsewhere, scrapers and probes use names that the node cannot know.</param>
+    public void Map(HttpServer server, AllowedHosts hosts)
     {
-        var groups = new GroupPages(node);
+        var (app, groups) = (server.App, new GroupPages(node));
+        app.Use(
+            (context, next) =>
+                server.IsOnLoopback && hosts.RefusalOf(context.Request) is { } refusal
+                    ? ServeAsync(context, (_, _) => Task.FromResult(HttpPage.Error(421, refusal)))
+                    : next(context)
+        );
         app.Use(HttpCaller.UseBasicLoginAsync);
         Page("/health/live", (_, _) => Task.FromResult(HttpPage.Json(200, new Liveness(Live: true))));
         Page("/health/ready", (_, access) => Task.FromResult(Ready(access)));

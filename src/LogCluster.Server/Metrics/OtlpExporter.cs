@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
 using Microsoft.Extensions.Logging;
@@ -27,7 +28,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     /// <summary>A receiver that hangs must not delay the end of the process.</summary>
     private static readonly TimeSpan LastExportMax = TimeSpan.FromSeconds(1);
 
-    private readonly Uri _endpoint;
+    private readonly string _endpoint;
     private readonly ILogger _logger;
     private readonly MeterProvider _provider;
     private readonly PeriodicTimer _timer;
@@ -39,7 +40,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     public OtlpExporter(IMeterFactory meters, Func<Task> refresh, NodeConfig config, ILogger logger)
     {
         var options = OptionsOf(config);
-        (_endpoint, _logger) = (options.Endpoint, logger);
+        (_endpoint, _logger) = (Secrets.HideInUrl(options.Endpoint.ToString()), logger);
         var labelled = Math.Max(config.MetricsTopicsMax, config.MetricsGroupsMax);
         var seriesMax = (int)Math.Min(labelled + SpareSeries, MetricFamily.SeriesMax);
         var resource = ResourceBuilder
@@ -66,7 +67,9 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     {
         var text = config.OtlpEndpoint;
         if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https"))
-            throw new BrokerConfigurationException($"{EndpointKey} is {text}, which is no URL such as http://localhost:4318.");
+            throw new BrokerConfigurationException(
+                $"{EndpointKey} is {Secrets.HideInUrl(text)}, which is no URL such as http://localhost:4318."
+            );
         // The library would silently take gRPC for a missing or unknown protocol.
         return Environment.GetEnvironmentVariable(ProtocolVariable) switch
         {
@@ -149,8 +152,8 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         Level = LogLevel.Warning,
         Message = "Could not send metrics to {Endpoint}, and tries again at each interval: {Reason}"
     )]
-    private partial void LogMetricsUnsent(Uri endpoint, string reason);
+    private partial void LogMetricsUnsent(string endpoint, string reason);
 
     [LoggerMessage(EventId = EventIds.MetricsSent, Level = LogLevel.Information, Message = "Metrics reach {Endpoint} again")]
-    private partial void LogMetricsSent(Uri endpoint);
+    private partial void LogMetricsSent(string endpoint);
 }

@@ -11,6 +11,8 @@ public abstract class ForwardingDisk(IDisk inner) : IDisk
 
     public virtual void CreateDirectory(string path) => inner.CreateDirectory(path);
 
+    public void HideFromOthers(string path) => inner.HideFromOthers(path);
+
     public virtual IReadOnlyList<string> ListFiles(string directory) => inner.ListFiles(directory);
 
     public virtual IReadOnlyList<string> ListDirectories(string directory) => inner.ListDirectories(directory);

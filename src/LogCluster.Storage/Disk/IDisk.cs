@@ -15,6 +15,11 @@ public interface IDisk
     /// <summary>Creates the directory and its parents; no error when it exists.</summary>
     void CreateDirectory(string path);
 
+    /// <summary>
+    /// Leaves a file or directory to its owner and its group. Does nothing if it is missing, or where permissions cannot be changed.
+    /// </summary>
+    void HideFromOthers(string path) { }
+
     /// <summary>Names, not paths, in ordinal order.</summary>
     IReadOnlyList<string> ListFiles(string directory);
 

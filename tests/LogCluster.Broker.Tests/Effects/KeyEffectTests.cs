@@ -61,6 +61,8 @@ public sealed class KeyEffectTests
             ]
         ),
         ("LogCluster.Server.Tests/Authentication/SaslTests.cs", ["connections.max.reauth.ms"]),
+        ("LogCluster.Server.Tests/Authentication/JaasFileTests.cs", ["logcluster.sasl.jaas.file"]),
+        ("LogCluster.Server.Tests/Authentication/NeighbourTests.cs", ["logcluster.ssl.nodes.share.key"]),
         (
             "LogCluster.Server.Tests/Authentication/OAuthTests.cs",
             [

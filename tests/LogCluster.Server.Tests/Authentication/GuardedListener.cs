@@ -22,6 +22,8 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public static readonly TcpNetwork Network = new(new TcpNetworkOptions());
 
+    private static readonly byte[] Salt = new byte[32];
+
     private readonly Channel<string> _refusals = Channel.CreateUnbounded<string>();
     private readonly ConnectionServer _server;
     private readonly DateTimeOffset _tokenExpiry;
@@ -30,6 +32,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
     public GuardedListener(params string[] lines)
     {
         _tokenExpiry = Time.GetUtcNow().AddSeconds(60);
+        Guesses = new(Time);
         var settings = Settings(lines);
         var sasl = settings.Text("sasl.enabled.mechanisms") is "GSSAPI" ? null : new SaslServer(settings, this, Time);
         var tls = sasl is null ? new TlsServer(new TlsContext(settings, Time), settings, settings.SslClientAuth) : null;
@@ -38,7 +41,8 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
             LoginTimeMax = TimeSpan.FromSeconds(10),
             RefusalDelay = TimeSpan.Zero,
             BeforeLogin = new(512 << 10, LoginBudget),
-            Refused = (_, reason) => _refusals.Writer.TryWrite(reason),
+            Guesses = Guesses,
+            Refused = (_, reason, _) => _refusals.Writer.TryWrite(reason),
         };
         _server = new(Network, this, Limits, Time, NullLogger.Instance, e => _failure = e)
         {
@@ -53,10 +57,14 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public MemoryBudget LoginBudget { get; } = new("logins", 1 << 20);
 
+    public GuessThrottle Guesses { get; }
+
     public PeerAddress Address { get; }
 
     /// <summary>Of every SCRAM user whose name begins with an a.</summary>
     public string Password { get; set; } = "secret";
+
+    public string? TokenId { get; set; } = "token";
 
     public static SecuritySettings Settings(params string[] lines) =>
         new(key =>
@@ -92,10 +100,10 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
     public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Wait.Patience);
 
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
-        name.StartsWith('a') ? ScramServer.CredentialOf(mechanism, Password) : null;
+        name.StartsWith('a') ? ScramCredential.Of(mechanism, mechanism.SaltPassword(Password, Salt, 4096), Salt, 4096) : null;
 
     public (string Password, Identity Owner)? FindToken(string id) =>
-        id == "token" ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsTokenAuthenticated: true)) : null;
+        id == TokenId ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsTokenAuthenticated: true)) : null;
 
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {

@@ -1,5 +1,9 @@
 using System.Net;
 using System.Text;
+using LogCluster.Http;
+using LogCluster.Server.Http;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Server.Tests.Authentication;
 
@@ -115,5 +119,36 @@ public sealed class OAuthTests : IDisposable
         hanging.Response.Close(keys, willBlock: true);
         // Had alice waited for the end of the reading, the reason would be its timeout.
         Assert.Contains("no valid signature", await stranger, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("null")]
+    [InlineData("""{"error":"maintenance"}""")]
+    [InlineData("""{"keys":[]}""")]
+    [InlineData("""{"keys":[null]}""")]
+    [InlineData("""{"keys":[{"kty":"RSA","kid":"k"}]}""")]
+    [InlineData("""{"keys":[{"kty":"oct","kid":"k","k":"AAAA"}]}""")]
+    public async Task A_response_without_usable_keys_drops_none(string response)
+    {
+        await using var server = Listen("sasl.oauthbearer.jwks.endpoint.refresh.ms=1000");
+        Assert.Equal("User:alice", await ShowAsync(server, _ca.Token()));
+        _ca.Write("keys.json", response);
+        server.Time.Advance(TimeSpan.FromSeconds(1));
+        Assert.Equal("User:alice", await ShowAsync(server, _ca.Token()));
+    }
+
+    [Fact]
+    public async Task A_provider_is_trusted_by_the_store_in_the_JAAS_options_and_not_by_that_of_the_listener()
+    {
+        var own = GuardedListener.Settings(_ca.Store("provider", _ca.Issue("CN=provider")));
+        var tls = new HttpsConnections(new(new(own, TimeProvider.System), own, clientAuth: null), (_, _) => { });
+        await using var provider = new HttpServer(new(new("127.0.0.1", 0), Login: null!, tls), new(8, 4_096, 0), PageJson.Default);
+        provider.App.Run(context => context.Response.WriteAsync(_ca.KeySet, context.RequestAborted));
+        var url = $"sasl.oauthbearer.jwks.endpoint.url=https://127.0.0.1:{await provider.StartAsync()}/";
+        await using var trusting = Listen(url, $"{GuardedListener.Jaas} {_ca.Trust};");
+        Assert.Equal("User:alice", await ShowAsync(trusting, _ca.Token()));
+        await using var other = Listen(url, _ca.Trust);
+        Assert.Contains("certificate", await ShowAsync(other, _ca.Token()), StringComparison.Ordinal);
     }
 }

@@ -208,4 +208,43 @@ public sealed class SaslTests : IAsyncLifetime
         Assert.False(server.Accepts("old", "gone"));
         Assert.True(server.Accepts("a", "//b/*c*/"));
     }
+
+    [Theory]
+    [InlineData("PLAIN")]
+    [InlineData("SCRAM-SHA-256")]
+    public async Task A_guesser_is_cut_off_without_learning_that_a_guess_was_right(string mechanism)
+    {
+        for (var guess = 0; guess < 10; guess++)
+            Assert.EndsWith(Refused, await Server.TryAsync(Login(mechanism, password: $"{guess}")), StringComparison.Ordinal);
+        for (var guess = 0; guess < 10; guess++)
+            Assert.False(Server.Guesses.TryWaitAsync("127.0.0.1", "alice", isWrong: true).IsCompleted);
+        var outcome = await Server.TryAsync(Login(mechanism, password: "wrong"));
+        Assert.DoesNotContain(Refused, outcome, StringComparison.Ordinal);
+        Assert.Equal(outcome, await Server.TryAsync(Login(mechanism)));
+        Assert.Equal("User:anna", await Server.TryAsync(Login("SCRAM-SHA-256", "anna")));
+        Server.Time.Advance(TimeSpan.FromSeconds(6));
+        Assert.Equal("User:alice", await Server.TryAsync(Login(mechanism)));
+    }
+
+    [Fact]
+    public async Task A_deleted_token_loses_its_connections()
+    {
+        using var client = await Server.ConnectAsync(Login("SCRAM-SHA-256", "token", isToken: true));
+        Server.TokenId = null;
+        Server.Time.Advance(TimeSpan.FromSeconds(1));
+        await Assert.ThrowsAnyAsync<IOException>(() => GuardedListener.AskAsync(client));
+    }
+
+    [Fact]
+    public async Task A_login_that_was_held_back_does_not_outlast_its_password()
+    {
+        SaslResponder next = new ScramServer(ScramMechanism.Sha256, Server).RespondAsync;
+        var login = new ScramClient(ScramMechanism.Sha256, "alice", "secret", isToken: false).RunAsync(async message =>
+        {
+            var step = await next(message);
+            (next, Server.Password) = ((step as SaslStep.Challenge)?.Next ?? next, "changed");
+            return step.Answer;
+        });
+        Assert.Equal("The password of alice is wrong.", (await Assert.ThrowsAsync<LoginException>(() => login)).Message);
+    }
 }

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Confluent.Kafka;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Security;
@@ -18,7 +19,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
 
     private string[] ByCertificate => ["security.protocol=SSL", node.Authority.Trust, node.AliceStore];
 
-    private static Task<BrokerClient> ConnectAsync(string address, params string[] properties) =>
+    internal static Task<BrokerClient> ConnectAsync(string address, params string[] properties) =>
         BrokerClient.ConnectAsync(
             ClientSecurity.Of(GuardedListener.Settings(properties), TimeProvider.System).Over(GuardedListener.Network),
             new PeerAddress("127.0.0.1", IPEndPoint.Parse(address).Port),
@@ -264,5 +265,52 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         using var refusal = await wrong.SendAsync(new SaslHandshakeRequest { Mechanism = "GSSAPI" }, 1, Wait.Patience);
         Assert.True(clock.ElapsedMilliseconds >= 280);
         Assert.Equal(0, await closed);
+    }
+
+    [Fact]
+    public async Task A_connection_outlasts_a_new_password_but_not_its_user_even_if_the_name_is_reused_at_once()
+    {
+        using var admin = await ConnectAsync(node.Ssl, ByCertificate);
+        await AlterAsync(Creation(salt: 1));
+        using var dave = await LogInAsync();
+        await AlterAsync(Creation(salt: 2));
+        await GuardedListener.AskAsync(dave);
+        await AlterAsync(new() { Deletions = [new() { Name = "dave", Mechanism = ScramMechanism.Sha512.Code }] });
+        await AlterAsync(Creation(salt: 3));
+        using var namesake = await LogInAsync();
+        await Assert.ThrowsAnyAsync<IOException>(() => GuardedListener.AskAsync(dave));
+        await GuardedListener.AskAsync(namesake);
+
+        Task<BrokerClient> LogInAsync() => ConnectAsync(node.Sasl, [.. node.Login("SCRAM-SHA-512"), SecuredNode.ScramLogin("dave")]);
+
+        async Task AlterAsync(AlterUserScramCredentialsRequest request)
+        {
+            using var response = await admin.SendAsync(request, 0, Wait.Patience);
+            await Wait.UntilAsync(async () =>
+            {
+                using var known = await admin.SendAsync(
+                    new DescribeUserScramCredentialsRequest { Users = [new() { Name = "dave" }] },
+                    0,
+                    Wait.Patience
+                );
+                return known.Body.Results[0].CredentialInfos.Count == request.Upsertions.Count;
+            });
+        }
+
+        static AlterUserScramCredentialsRequest Creation(byte salt) =>
+            new()
+            {
+                Upsertions =
+                [
+                    new()
+                    {
+                        Name = "dave",
+                        Mechanism = ScramMechanism.Sha512.Code,
+                        Iterations = 4096,
+                        Salt = new[] { salt },
+                        SaltedPassword = ScramMechanism.Sha512.SaltPassword(SecuredNode.Password, [salt], 4096),
+                    },
+                ],
+            };
     }
 }

@@ -51,11 +51,14 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
         try
         {
             var entries = PropertiesFile.Parse(ClientFile is null ? [] : File.ReadAllLines(ClientFile)).ToList();
-            return open(new SecuritySettings(key => entries.FindLast(entry => entry.Key == key).Value?.Trim()));
+            return open(new SecuritySettings(key => entries.FindLast(entry => entry.Key == key).Value?.Trim() ?? DefaultOf(key)));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             throw new WrongCommandLineException($"--command-config {ClientFile}: {e.Message}");
         }
     }
+
+    private static string? DefaultOf(string key) =>
+        key == JaasFile.Key ? JaasFile.PathIn(Environment.GetEnvironmentVariable(JaasFile.Variable)) : null;
 }

@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Text;
+using LogCluster.Cli.Commands.Common;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
@@ -41,7 +42,9 @@ internal sealed class DebugBundle
             foreach (var (name, content) in _files)
             {
                 using var data = new MemoryStream(Encoding.UTF8.GetBytes(content));
-                archive.WriteEntry(new PaxTarEntry(TarEntryType.RegularFile, Directory + name) { DataStream = data });
+                archive.WriteEntry(
+                    new PaxTarEntry(TarEntryType.RegularFile, Directory + name) { DataStream = data, Mode = PrivateFile.Mode }
+                );
             }
 
             return _missing.Count;

@@ -77,7 +77,7 @@ internal static class DebugBundleCommand
         {
             int missing;
             // Fails before the first request if the file cannot be written.
-            await using (var target = new FileStream(unfinished, FileMode.CreateNew))
+            await using (var target = PrivateFile.Create(unfinished))
                 missing = await CollectAsync(context, target);
 
             File.Move(unfinished, path);

@@ -7,8 +7,6 @@ namespace LogCluster.Cli.Commands.Security;
 /// <summary><c>logctl security init</c>: writes the files of a <see cref="SecureCluster"/>.</summary>
 internal static class SecurityCommand
 {
-    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-
     public static LogctlCommand Create(CommonOptions common) =>
         new("security", "Prepares a cluster with TLS, users and ACLs.", "logctl security init secure") { Init(common) };
 
@@ -72,10 +70,7 @@ internal static class SecurityCommand
     private static void Write(string path, ClusterFile file)
     {
         Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!file.IsPublic && !OperatingSystem.IsWindows())
-            options.UnixCreateMode = Private;
-        using var writer = new StreamWriter(path, options);
+        using var writer = new StreamWriter(file.IsPublic ? new FileStream(path, FileMode.CreateNew) : PrivateFile.Create(path));
         writer.Write($"{file.Content}\n");
     }
 }

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Core.Security;
 using LogCluster.Protocol;
 
 namespace LogCluster.Cli.Commands.Settings;
@@ -102,17 +103,16 @@ internal static class ConfigDescribeCommand
             object?[] values =
             [
                 config.Name,
-                config.IsSensitive ? "[hidden]" : config.Value,
+                Shown(config.Value),
                 Name(Sources, config.ConfigSource),
                 Name(Types, config.ConfigType),
                 config.ReadOnly,
-                config
-                    .Synonyms.Select(synonym =>
-                        $"{synonym.Name}={(config.IsSensitive ? "[hidden]" : synonym.Value)} ({Name(Sources, synonym.Source)})"
-                    )
-                    .ToList(),
+                config.Synonyms.Select(synonym => $"{synonym.Name}={Shown(synonym.Value)} ({Name(Sources, synonym.Source)})").ToList(),
             ];
             rows.Write(withDocumentation ? [.. values, config.Documentation] : values);
+
+            // Apache Kafka sends the passwords in URLs.
+            string? Shown(string? value) => config.IsSensitive ? Secrets.Hidden : Secrets.HideInUrl(value);
         }
     }
 

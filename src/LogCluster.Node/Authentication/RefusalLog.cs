@@ -1,0 +1,46 @@
+using LogCluster.Core;
+using LogCluster.Networking;
+using LogCluster.Node.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Authentication;
+
+/// <summary>
+/// Logs refused handshakes and logins. A guess at an existing user counts for that user, and all else for its address. So no noise can hide
+/// which users are under attack. Thread-safe.
+/// </summary>
+internal sealed partial class RefusalLog(ILogger logger, TimeProvider time)
+{
+    private const int AddressesMax = 100;
+    private const int LinesMax = 10;
+
+    /// <summary>Strangers cannot invent these owners, so their number needs no limit.</summary>
+    private readonly LineAllowance<(string, string, string)> _ofUsers = new(int.MaxValue, LinesMax, time, (count, user) =>
+        LogManyRefusals(logger, count, $"User:{user}")
+    );
+
+    private readonly LineAllowance<(string, string, string)> _ofAddresses = new(AddressesMax, LinesMax, time, (count, host) =>
+        LogManyRefusals(logger, count, host)
+    );
+
+    public void Add(string listener, PeerAddress remote, string reason, string? knownUser)
+    {
+        var allowance = knownUser is null ? _ofAddresses : _ofUsers;
+        if (allowance.TryTake(knownUser ?? remote.Host, (remote.Host, listener, reason)))
+            LogLoginRefused(logger, remote, listener, reason);
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.LoginRefused,
+        Level = LogLevel.Warning,
+        Message = "Refused {Remote} on the listener {Listener}: {Reason}"
+    )]
+    private static partial void LogLoginRefused(ILogger logger, PeerAddress remote, string listener, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.ManyRefusals,
+        Level = LogLevel.Warning,
+        Message = "Left out of the last minute: {Count} more refused logins of {Remote}"
+    )]
+    private static partial void LogManyRefusals(ILogger logger, long count, string remote);
+}

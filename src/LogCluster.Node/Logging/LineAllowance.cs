@@ -1,0 +1,53 @@
+namespace LogCluster.Node.Logging;
+
+/// <summary>
+/// Limits the lines that clients cause. Each owner, such as a user or an address, has its own allowance, so the noise of one hides nothing
+/// of another. The same line appears once a minute. The rest is counted, and reported for each owner when the minute ends. Thread-safe.
+/// </summary>
+/// <typeparam name="TLine">Tells the lines of an owner apart.</typeparam>
+/// <param name="ownersMax">Further owners in a minute share one allowance, under the name "others".</param>
+/// <param name="linesMax">The different lines of one owner in a minute.</param>
+/// <param name="summarise">Gets the number of lines that were left out, and their owner.</param>
+internal sealed class LineAllowance<TLine>(int ownersMax, int linesMax, TimeProvider time, Action<long, string> summarise)
+{
+    private readonly Lock _lock = new();
+    private SortedDictionary<string, Usage> _owners = new(StringComparer.Ordinal);
+    private ITimer? _end;
+
+    /// <summary>Counts a line. True if the caller should log it.</summary>
+    public bool TryTake(string owner, TLine line)
+    {
+        lock (_lock)
+        {
+            _end ??= time.CreateTimer(_ => EndMinute(), null, TimeSpan.FromMinutes(1), Timeout.InfiniteTimeSpan);
+            if (_owners.Count >= ownersMax && !_owners.ContainsKey(owner))
+                owner = "others";
+            if (!_owners.TryGetValue(owner, out var usage))
+                _owners[owner] = usage = new();
+            if (usage.Lines.Count < linesMax && !usage.Lines.Contains(line))
+                return usage.Lines.Add(line);
+            usage.LeftOut++;
+            return false;
+        }
+    }
+
+    private void EndMinute()
+    {
+        SortedDictionary<string, Usage> ended;
+        lock (_lock)
+        {
+            _end?.Dispose();
+            (ended, _owners, _end) = (_owners, new(StringComparer.Ordinal), null);
+        }
+
+        foreach (var (owner, usage) in ended.Where(owner => owner.Value.LeftOut > 0))
+            summarise(usage.LeftOut, owner);
+    }
+
+    private sealed class Usage
+    {
+        public HashSet<TLine> Lines { get; } = [];
+
+        public long LeftOut { get; set; }
+    }
+}

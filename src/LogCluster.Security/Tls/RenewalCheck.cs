@@ -1,0 +1,76 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+
+namespace LogCluster.Security.Tls;
+
+/// <summary>
+/// Keeps changed stores from breaking what works: they must pass each test that the stores in force pass. A test that those fail does not
+/// count, since the peers evidently do without it. Immutable.
+/// </summary>
+/// <param name="Host">The advertised host of the listener; null if it has none.</param>
+/// <param name="ServesNodes">Other nodes, which probably have the same trust store, connect to this listener.</param>
+/// <param name="LogsInToNodes">They also ask this node for its certificate.</param>
+public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false, bool LogsInToNodes = false)
+{
+    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence if the current stores should stay.</summary>
+    internal void Check(TlsMaterial current, TlsMaterial next, DateTimeOffset now)
+    {
+        if (current.Chain is not [var working, ..])
+            return;
+        // Where the certificate lacks the advertised host, clients use another of its names.
+        string[] hosts = Host is not null && IsFor(working, Host) ? [Host] : [.. NamesOf(working)];
+        Func<TlsMaterial, string?>[] tests =
+        [
+            stores => FaultOfDates(stores.Chain[..1], now),
+            stores => FaultOfDates(stores.Chain[1..], now),
+            stores =>
+                hosts.Any(host => IsFor(stores.Chain[0], host)) ? null : $"The new certificate is not for {string.Join(" or ", hosts)}.",
+            stores => IsForServers(stores.Chain[0]) ? null : "The new certificate lacks the extended key usage serverAuth.",
+            stores => ServesNodes ? FaultAtOtherNode(stores, isOfServer: true) : null,
+            stores => LogsInToNodes ? FaultAtOtherNode(stores, isOfServer: false) : null,
+        ];
+        foreach (var test in tests)
+        {
+            if (test(next) is { } fault && test(current) is null)
+                throw new InvalidDataException(fault);
+        }
+    }
+
+    private static string? FaultOfDates(X509Certificate2[] links, DateTimeOffset now)
+    {
+        foreach (var link in links)
+        {
+            var (from, until) = (link.NotBefore.ToUniversalTime(), link.NotAfter.ToUniversalTime());
+            if (until < now.UtcDateTime)
+                return $"The new certificate {link.Subject} expired at {until:u}.";
+            if (from > now.UtcDateTime)
+                return $"The new certificate {link.Subject} is not valid before {from:u}.";
+        }
+
+        return null;
+    }
+
+    private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
+        PeerCheck.HostsOf(certificate).DefaultIfEmpty(certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false));
+
+    /// <param name="host">May be a wildcard, which only the same wildcard matches.</param>
+    private static bool IsFor(X509Certificate2 certificate, string host) =>
+        NamesOf(certificate).Contains(host, StringComparer.OrdinalIgnoreCase)
+        || (Uri.CheckHostName(host) != UriHostNameType.Unknown && certificate.MatchesHostname(host));
+
+    private static bool IsForServers(X509Certificate2 certificate) =>
+        certificate
+            .Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .All(limit => limit.EnhancedKeyUsages[PeerCheck.ServerUsage] is not null);
+
+    private static string? FaultAtOtherNode(TlsMaterial stores, bool isOfServer)
+    {
+        var check = new PeerCheck(stores.Trusted, isOfServer);
+        using var chain = new X509Chain { ChainPolicy = check.CreatePolicy() };
+        chain.ChainPolicy.ExtraStore.AddRange(stores.Chain[1..]);
+        var errors = chain.Build(stores.Chain[0]) ? SslPolicyErrors.None : SslPolicyErrors.RemoteCertificateChainErrors;
+        return check.Judge(stores, stores.Chain[0], chain, errors)
+            ? null
+            : $"Nodes with the new stores would refuse each other. {check.Fault}";
+    }
+}
