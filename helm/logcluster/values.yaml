@@ -121,6 +121,8 @@ console:
   enabled: false
   # Also exposes it as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Without logins, all who reach it are admins.
   service: ""
+  # Serves HTTPS with the certificate of the nodes: true, false, or auto for true if the console has a Service and the nodes have a certificate.
+  tls: auto
   # The host names under which browsers open it, such as that of your Ingress.
   hosts: []
 

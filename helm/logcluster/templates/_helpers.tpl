@@ -174,9 +174,9 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
   "config.providers.env.class" "org.apache.kafka.common.config.provider.EnvVarConfigProvider"
 -}}
 {{- if and $isBroker ($root.Values.console).enabled -}}
-{{- $_ := set $own "logcluster.console.listener" (ternary "127.0.0.1:9292" "0.0.0.0:9292" (empty $root.Values.console.service)) -}}
-{{- $service := print (include "logcluster.name" $root) "-console" -}}
-{{- $_ := set $own "logcluster.console.hosts" (join "," (concat (list $service (print $service "." $root.Release.Namespace)) $root.Values.console.hosts)) -}}
+{{- $scheme := ternary "" "https://" (empty (include "logcluster.consoleHasTls" $root)) -}}
+{{- $_ := set $own "logcluster.console.listener" (print $scheme (ternary "127.0.0.1:9292" "0.0.0.0:9292" (empty $root.Values.console.service))) -}}
+{{- $_ := set $own "logcluster.console.hosts" (include "logcluster.consoleHosts" $root) -}}
 {{- end -}}
 {{- $own = merge $own (include "logcluster.securityProperties" (list $root $isBroker) | fromYaml) -}}
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}

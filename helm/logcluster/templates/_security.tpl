@@ -13,9 +13,23 @@
 
 {{/* The Secret with the certificate of the nodes; empty without any TLS. */}}
 {{- define "logcluster.tlsSecret" -}}
-{{- $isUsed := ne .Values.security.betweenNodes "plain" -}}
+{{- $isUsed := or (ne .Values.security.betweenNodes "plain") (and (.Values.console).enabled (eq (toString .Values.console.tls) "true")) -}}
 {{- range .Values.listeners }}{{ $isUsed = or $isUsed .tls }}{{ end -}}
 {{- if $isUsed }}{{ .Values.tls.secret | default (printf "%s-tls" (include "logcluster.name" .)) }}{{ end -}}
+{{- end }}
+
+{{/* Not empty if the console serves HTTPS. */}}
+{{- define "logcluster.consoleHasTls" -}}
+{{- $choice := toString (.Values.console).tls -}}
+{{- if and (.Values.console).enabled (ne $choice "false") (or (eq $choice "true") .Values.console.service) -}}
+{{- include "logcluster.tlsSecret" . -}}
+{{- end -}}
+{{- end }}
+
+{{/* The names of the console, with commas between them. */}}
+{{- define "logcluster.consoleHosts" -}}
+{{- $service := print (include "logcluster.name" .) "-console" -}}
+{{- concat (list $service (print $service "." .Release.Namespace)) .Values.console.hosts | join "," -}}
 {{- end }}
 
 {{/* The common name in that certificate. */}}
@@ -47,6 +61,9 @@ ssl.truststore.location: /etc/logcluster-tls/ca.crt
 {{- $security := $root.Values.security -}}
 {{- if include "logcluster.tlsSecret" $root }}
 {{ include "logcluster.stores" $root }}
+{{- if $root.Values.tls.issuer }}
+logcluster.ssl.nodes.share.key: "true"
+{{- end }}
 {{- end }}
 {{- if ne $security.betweenNodes "plain" }}
 listener.name.tlsreplication.ssl.client.auth: required

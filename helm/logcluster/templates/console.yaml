@@ -10,5 +10,5 @@ spec:
   selector: {{- include "logcluster.selector" . | nindent 4 }}
     app.kubernetes.io/component: node
   ports:
-    - {name: http, port: 9292}
+    - {name: {{ if include "logcluster.consoleHasTls" . }}https{{ else }}http{{ end }}, port: 9292}
 {{- end }}

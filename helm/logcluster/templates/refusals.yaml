@@ -178,7 +178,8 @@
 {{- end }}
 {{- end }}
 {{- range $key, $value := .Values.config }}
-{{- if and (regexMatch `(password|jaas\.config|secret|secret\.key|keystore\.key|scram\.users)$` $key) (not (contains "${env:" (toString $value))) }}
+{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|keystore\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
+{{- if and $isSecret (not (contains "${env:" (toString $value))) }}
 {{- fail (printf "config has the secret %s, which would stand in a ConfigMap. Take it from a Secret with env, and write ${env:NAME} here." $key) }}
 {{- end }}
 {{- end }}

@@ -17,6 +17,9 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if include "logcluster.consoleHasTls" . }}
+{{- $hosts = concat $hosts (include "logcluster.consoleHosts" . | splitList ",") }}
+{{- end }}
 {{- $names := list }}
 {{- $addresses := list }}
 {{- range uniq $hosts }}
@@ -33,6 +36,8 @@ spec:
   commonName: {{ include "logcluster.commonName" . }}
   dnsNames: {{ toJson $names }}
   ipAddresses: {{ toJson $addresses }}
+  # Others may order the same names from this issuer, so the nodes recognise each other by their key.
+  privateKey: {rotationPolicy: Never}
   usages: [digital signature, key encipherment, server auth, client auth]
 {{- else if not $hasHooks }}
 {{- fail "Without helm's hooks, each rendering would generate another certificate authority. Set tls.secret or tls.issuer. To preview what helm installs, set hooks=true." }}

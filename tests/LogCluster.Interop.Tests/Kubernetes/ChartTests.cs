@@ -14,6 +14,7 @@ public sealed class ChartTests
     [InlineData("replicas=many", "/replicas")]
     [InlineData("security.acls=true", "needs security.betweenNodes=tls")]
     [InlineData("config.ssl\\.key\\.password=x", "would stand in a ConfigMap")]
+    [InlineData("config.logcluster\\.otlp\\.endpoint=https://a:b@host", "would stand in a ConfigMap")]
     [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
     [InlineData(Secured + ",tls.secret=own", "needs tls.subject")]
     [InlineData("hooks=auto,security.betweenNodes=tls", "Set tls.secret or tls.issuer")]

@@ -111,11 +111,24 @@ public sealed class RenderingTests
     [HelmTheory]
     [InlineData("console.enabled=true", "127.0.0.1", 0)]
     [InlineData("console.enabled=true,console.service=NodePort", "0.0.0.0", 1)]
+    [InlineData("console.enabled=true,console.tls=true,tls.secret=own", "https://127.0.0.1", 0)]
+    [InlineData(Everything + ",console.enabled=true,console.service=NodePort", "https://0.0.0.0", 1)]
+    [InlineData(Everything + ",console.enabled=true,console.service=NodePort,console.tls=false", "0.0.0.0", 1)]
     public async Task The_console_leaves_loopback_only_for_a_Service(string values, string host, int services)
     {
         var objects = await RenderAsync(values);
         Assert.Contains(objects, one => one.Text.Contains($"logcluster.console.listener={host}:9292", StringComparison.Ordinal));
         Assert.Equal(services, objects.Count(one => one.Name == "mine-console"));
+    }
+
+    [HelmFact]
+    public async Task The_certificate_of_an_issuer_names_the_console_and_keeps_the_key_by_which_nodes_know_each_other()
+    {
+        var objects = await RenderAsync(Everything + ",console.enabled=true,console.service=NodePort,console.hosts={logs.example}");
+        var certificate = objects.Single(one => one.Kind == "Certificate").Text;
+        Assert.Contains("\"mine-console.shop\",\"logs.example\"", certificate, StringComparison.Ordinal);
+        Assert.Contains("rotationPolicy: Never", certificate, StringComparison.Ordinal);
+        Assert.Contains(objects, one => one.Text.Contains("logcluster.ssl.nodes.share.key=true", StringComparison.Ordinal));
     }
 
     private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
