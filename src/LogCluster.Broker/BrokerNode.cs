@@ -246,7 +246,7 @@ public sealed class BrokerNode(
                 Authorizer.Image = image;
             if (image.Credentials.Users.Count < userCount)
             {
-                _service?.ReviewLogins();
+                _services?.Servers.ReviewLogins();
                 _controllerServer?.ReviewLogins();
             }
 

@@ -65,12 +65,8 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
-        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
-        {
-            Gate = services.Gate,
-            Quotas = services.Quotas,
-        };
-        _server = runtime.Serve(table, runtime.Budgets.ClientLimits(config) with { Rates = table.Quotas });
+        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests);
+        _server = services.Servers.Open(table, runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
         replicas.Queues.Parts.Services.Topics = services.Topics;
@@ -142,11 +138,8 @@ internal sealed class BrokerService : IDisposable
         if (givesWay == _lifecycle.WantsFence)
             return;
         _lifecycle.WantsFence = givesWay;
-        _server.Suspend(givesWay ? "a disk of this node does not answer" : null);
+        _services.Servers.Suspend(givesWay ? "a disk of this node does not answer" : null);
     }
-
-    /// <inheritdoc cref="ConnectionServer.ReviewLogins"/>
-    public void ReviewLogins() => _server.ReviewLogins();
 
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
     public async Task LeaveAsync()

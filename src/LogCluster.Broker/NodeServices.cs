@@ -3,6 +3,7 @@ using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Clients;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
@@ -55,6 +56,7 @@ internal sealed class NodeServices
             producer.Open(ProduceOver, new(context));
 
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
+        Servers = new(runtime, Gate, Quotas);
         Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes);
         Deletion = new(context);
         ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
@@ -80,6 +82,8 @@ internal sealed class NodeServices
     /// before.
     /// </summary>
     public FencingGate Gate { get; }
+
+    public ClientServers Servers { get; }
 
     public PartitionFinder Partitions { get; }
 

@@ -24,14 +24,15 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
     public bool AdmitsStrangers => Sasl is null && Tls is not { RequiresCertificate: true };
 
-    public IConnectionGuard GuardOf(IFrameChannel channel) => new Guard(this, channel);
+    /// <param name="framing">Null for the frames of Kafka.</param>
+    public IConnectionGuard GuardOf(IFrameChannel channel, ISaslFraming? framing = null) => new Guard(this, channel, framing);
 
-    private sealed class Guard(ListenerSecurity listener, IFrameChannel channel) : IConnectionGuard
+    private sealed class Guard(ListenerSecurity listener, IFrameChannel channel, ISaslFraming? framing) : IConnectionGuard
     {
         private readonly long _acceptedAt = listener.Time.GetTimestamp();
         private readonly SaslSession? _session = listener.Sasl is null
             ? null
-            : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time);
+            : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time) { Framing = framing };
         private volatile Identity? _admitted;
         private volatile string? _deletion;
 

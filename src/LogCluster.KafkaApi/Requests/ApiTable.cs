@@ -5,9 +5,10 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
-using LogCluster.Node.Controllers;
+using LogCluster.Node.Clients;
 using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.KafkaApi.Requests;
 
@@ -15,7 +16,7 @@ namespace LogCluster.KafkaApi.Requests;
 /// The APIs that a listener offers. A request of another API or version closes its connection, as in Kafka. The exception is ApiVersions,
 /// whose response says which version to use instead.
 /// </summary>
-public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer authorizer, RequestMetrics? metrics) : IRequestProcessor
+public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer authorizer, RequestMetrics? metrics) : IClientProtocol
 {
     private readonly FrozenDictionary<short, IApiHandler> _handlers = handlers
         .ToDictionary(handler => (short)handler.Key)
@@ -23,26 +24,21 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public Authorizer Authorizer => authorizer;
 
-    /// <summary>Requests wait here before they start. Null lets all pass.</summary>
-    public FencingGate? Gate { get; init; }
-
-    /// <summary>
-    /// Measures requests against their clients' quotas. Null on the listener of a controller, whose connections are never muted.
-    /// </summary>
-    public ClientQuotas? Quotas { get; init; }
-
-    public ValueTask ReadyAsync() => Gate?.PassAsync() ?? default;
+    public ISaslFraming? Logins => null;
 
     /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
-    public bool IsFromNode(PooledBuffer frame, Connection connection)
+    public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection)
     {
         var reader = new WireReader(frame.Memory);
-        return NodeClientIds.Contains(RequestHeader.Read(ref reader).ClientId)
-            && !reader.Failed
-            && new Access(authorizer, connection.Caller, "a reserved connection").IsNode;
+        var header = RequestHeader.Read(ref reader);
+        return reader.Failed ? default : (header.ClientId, header.RequestApiKey == (short)ApiKey.Produce);
     }
+
+    public bool IsFromNode(PooledBuffer frame, Connection connection) =>
+        NodeClientIds.Contains(Peek(frame, connection).ClientId)
+        && new Access(authorizer, connection.Caller, "a reserved connection").IsNode;
 
     public bool PrecedesLogin(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.ApiVersions, ..];
 
@@ -51,12 +47,15 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);
 
+    public RequestRun Start(PooledBuffer frame, Connection connection, RequestUsage? usage) =>
+        Start(frame, connection, connection.Caller, usage);
+
     /// <summary>Starts a request that came in an Envelope, in the name of its original caller.</summary>
-    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller)
+    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage = null)
     {
         try
         {
-            return StartRequest(frame, connection, caller);
+            return StartRequest(frame, connection, caller, usage);
         }
         catch
         {
@@ -65,7 +64,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         }
     }
 
-    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller)
+    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage)
     {
         var reader = new WireReader(frame.Memory);
         var ahead = reader;
@@ -85,11 +84,8 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;
-        // Before their logins all clients have the same name, and would pay for each other.
-        if (context.Api != ApiKey.ApiVersions || caller.Principal != Principal.Anonymous)
-            context.Usage = Quotas?.BeginRequest(context.Client, isProduce: context.Api == ApiKey.Produce);
+        context.Usage = usage;
         var response = handler.RunAsync(context, ref reader).Preserve();
-        context.Usage?.ChargeTime();
         if (metrics is not null)
             response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
         return new RequestRun(handler.IsPipelined ? new ValueTask(context.Ordered) : EndOf(response), response);

@@ -174,7 +174,8 @@ public sealed class NodeAuthentication
             _logger.LogListenersOpen(names);
     }
 
-    internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel) => _listeners[listener]?.GuardOf(channel);
+    internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel, ISaslFraming? framing) =>
+        _listeners[listener]?.GuardOf(channel, framing);
 
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 

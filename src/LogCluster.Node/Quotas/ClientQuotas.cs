@@ -45,6 +45,8 @@ public sealed class ClientQuotas : IConnectionRates
 
     private QuotaImage Image => _metadata.Current.Quotas;
 
+    internal bool IsEmpty => Image.IsEmpty;
+
     internal TimeProvider Time { get; }
 
     /// <summary>The length of one sample of a rate: <c>quota.window.size.seconds</c>.</summary>
@@ -54,7 +56,7 @@ public sealed class ClientQuotas : IConnectionRates
 
     /// <summary>Begins to measure the time of a request. Null while the cluster has no quota, and for the request of a node.</summary>
     /// <param name="isProduce">Nodes produce only what clients have sent, so a node's client id excuses no such request.</param>
-    public RequestUsage? BeginRequest(in Client client, bool isProduce) =>
+    internal RequestUsage? BeginRequest(in Client client, bool isProduce) =>
         Image.IsEmpty || (!isProduce && IsNode(client)) ? null : new(this, client, Image.For(client.Entity, QuotaKeys.RequestTime));
 
     internal void ChargeProduced(in Client client, long bytes) => ChargeAndPause(client, QuotaOf(client.Sender, QuotaKeys.Produce), bytes);

@@ -26,6 +26,9 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
     private long _startedAt;
     private TimeSpan? _lifetime;
 
+    /// <summary>Null for the frames of Kafka.</summary>
+    public ISaslFraming? Framing { get; init; }
+
     /// <summary>The user that has logged in; null before the first login.</summary>
     public Identity? Identity { get; private set; }
 
@@ -39,6 +42,8 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
     public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
     {
         Invariant.Check(Refusal is null);
+        if (Framing is not null)
+            return Identity is null ? ReadMessageAsync(Framing, frame) : new(RefuseIfExpired(Identity));
         if (_next is not null)
             return _isBare ? AnswerAsync(header: null, frame) : ReadMessageAsync(frame);
         if (Identity is not null && _lifetime is null)
@@ -47,13 +52,27 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
         if (key == ApiKey.SaslHandshake)
             return new(ShakeHands(frame));
         if (Identity is not null)
-            return new(time.GetElapsedTime(_startedAt) < _lifetime ? null : Refuse($"The session of {Identity.Principal} has expired."));
+            return new(RefuseIfExpired(Identity));
         _versionRequests++;
         return new(
             key == ApiKey.ApiVersions && _versionRequests <= VersionRequestsMax
                 ? null
                 : Refuse($"The client sent {key} without a login: it needs a security.protocol with SASL.")
         );
+    }
+
+    private GuardReply? RefuseIfExpired(Identity identity) =>
+        time.GetElapsedTime(_startedAt) >= _lifetime ? Refuse($"The session of {identity.Principal} has expired.") : null;
+
+    private ValueTask<GuardReply?> ReadMessageAsync(ISaslFraming framing, ReadOnlyMemory<byte> frame)
+    {
+        if (framing.Read(frame) is not var (mechanism, message))
+            return new(Refuse("The client sent a request without a login."));
+        _offer ??= server.Offers.FirstOrDefault(offer => offer.Name == mechanism);
+        _next ??= _offer?.First;
+        return _offer is null
+            ? new(Refuse("The client asks for a mechanism that is not enabled.", framing.WriteRefusal()))
+            : AnswerAsync(header: null, message);
     }
 
     private GuardReply ShakeHands(ReadOnlyMemory<byte> frame)
@@ -98,6 +117,8 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
             var answer = Encoding.UTF8.GetBytes(step.Answer);
             if (header is not null)
                 return new(Write(header, new SaslAuthenticateResponse { AuthBytes = answer, SessionLifetimeMs = lifetimeMs }));
+            if (Framing is not null)
+                return new(Framing.Write(answer, isLoggedIn: Identity is not null));
             var bare = Frame.Begin();
             bare.WriteRaw(answer);
             return new(bare);
@@ -116,7 +137,7 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
                 ErrorCode = ErrorCode.SaslAuthenticationFailed,
                 ErrorMessage = "Authentication failed: the credentials are not valid.",
             };
-            return Refuse($"{_offer.Name}: {e.Message}", header is null ? null : Write(header, response));
+            return Refuse($"{_offer.Name}: {e.Message}", header is null ? Framing?.WriteRefusal() : Write(header, response));
         }
     }
 

@@ -5,7 +5,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;
-using Microsoft.Extensions.Logging.Abstractions;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Protocols;
@@ -16,20 +15,19 @@ namespace LogCluster.Broker.Tests.Protocols;
 public sealed class SecondProtocolTests : IDisposable
 {
     private const int Port = 5672;
+    private const string Disconnected = "disconnected";
     private const int Rate = 10_000;
 
-    private readonly MessageBroker _node = new(Open);
+    private readonly MessageBroker _node = new([.. WithLogins, ("allow.everyone.if.no.acl.found", "true")]) { User = "admin" };
     private readonly ConnectionServer _server;
     private IFrameChannel _channel = null!;
 
     public SecondProtocolTests()
     {
-        var machine = _node.Broker.Machine;
-        var protocol = new TextProtocol(_node.Broker.Node.Services!, machine.Time);
-        _server = new(machine.Network, protocol, new(), machine.Time, NullLogger.Instance, fault => _node.Broker.Failures.Add($"{fault}"));
-        OnNode(() => Task.FromResult(_server.Listen("TEXT", new("", Port))));
-        _node.Broker.Run(async () => _channel = await _node.Broker.OpenChannelAsync(Port));
-        _channel.UseFraming(protocol.Framing);
+        _server = Serve(_node.Broker.Node, _node.Broker.Machine.Time);
+        OnNode(() => Task.FromResult(_server.Listen("SASL_PLAINTEXT", new("", Port))));
+        Connect();
+        Assert.Equal("None", Call("login PLAIN \0shop\0p"));
         _node.Create(Worker.Topic);
     }
 
@@ -61,9 +59,9 @@ public sealed class SecondProtocolTests : IDisposable
     {
         JoinQueue();
         var resource = new Resource(type, type == ResourceType.Topic ? Worker.Topic : Worker.Group);
-        Add(Allow(AclOperation.All, resource));
+        Add(Allow(AclOperation.All, resource, "shop"));
         Assert.StartsWith("None", Call(command));
-        Add(Deny(operation, resource));
+        Add(Deny(operation, resource) with { Principal = "User:shop" });
         Assert.Equal(error, Call(command));
     }
 
@@ -87,12 +85,7 @@ public sealed class SecondProtocolTests : IDisposable
         var put = $"put jobs {new string('x', Rate)}";
         for (var i = 0; i < Calls; i++)
             Call(put);
-        var quota = new AlterClientQuotasRequest.EntryData
-        {
-            Entity = [new() { EntityType = QuotaEntity.ClientIdType, EntityName = "text" }],
-            Ops = [new() { Key = key, Value = Rate }],
-        };
-        Assert.Null(_node.Call(new AlterClientQuotasRequest { Entries = [quota] }, version: 1).Entries[0].ErrorMessage);
+        Assert.Null(_node.Call(QuotaOfText(key, Rate), version: 1).Entries[0].ErrorMessage);
         var startedMs = _node.NowMs;
         for (var served = 0; served < Calls; )
         {
@@ -117,6 +110,85 @@ public sealed class SecondProtocolTests : IDisposable
         Assert.Equal("None", Call("put jobs x"));
     }
 
+    [Theory]
+    [InlineData("put jobs x", "without a login")]
+    [InlineData("login PLAIN \0shop\0wrong", "PLAIN: ")]
+    [InlineData("login MAGIC x", "not enabled")]
+    public void Nothing_passes_without_a_login(string command, string reason)
+    {
+        Connect();
+        Assert.NotEqual("None", Call(command));
+        Assert.Contains(_node.Broker.Log, line => $"{line}".Contains(reason, StringComparison.Ordinal));
+        Assert.Equal(Disconnected, Call("put jobs x"));
+        Assert.Empty(_node.Read(Worker.Topic));
+    }
+
+    [Fact]
+    public void Creating_and_deleting_a_topic_need_their_rights_and_are_audited()
+    {
+        _node.Grant(Allow(AclOperation.All, Resource.Cluster, "other"), Allow(AclOperation.Describe, Resource.Topic("t"), "shop"));
+        foreach (var (command, operation) in new[] { ("create", AclOperation.Create), ("delete", AclOperation.Delete) })
+        {
+            Assert.Equal(nameof(ErrorCode.TopicAuthorizationFailed), Call($"{command} t"));
+            Add(Allow(operation, Resource.Topic("t"), "shop"));
+            Assert.Equal("None", Call($"{command} t"));
+            Assert.Contains(_node.Broker.Log, line =>
+                $"{line}".Contains($"User:shop at client {command}d topic/t", StringComparison.Ordinal)
+            );
+        }
+    }
+
+    /// <summary>The guards that need other nodes.</summary>
+    public sealed class InACluster
+    {
+        /// <summary>Without the gate the old leader would append the record, and fail only afterwards.</summary>
+        [Fact]
+        public void A_paused_leader_learns_of_its_successor_before_it_serves()
+        {
+            using var cluster = TestCluster.Combined(3);
+            var paused = 0;
+            cluster.Run(async () => paused = await cluster.CreateReplicatedAsync("t"));
+            var (node, machine) = (cluster.Node(paused), cluster.Machine(paused));
+            var listening = machine.Run(() => Task.FromResult(Serve(node, machine.Time).Listen(node.Addresses[0].Name, new("", Port))));
+            cluster.World.RunUntil(listening, TimeSpan.FromMinutes(1), "The second protocol");
+            cluster.Run(async () =>
+            {
+                using var channel = await SpeakTextAsync(cluster.OpenChannelAsync(paused, Port));
+                Assert.Equal("None", await CallAsync(channel, "put t x"));
+                machine.Pause(TimeSpan.FromSeconds(15));
+                Assert.Equal(nameof(ErrorCode.NotLeaderOrFollower), await CallAsync(channel, "put t y"));
+            });
+        }
+
+        /// <summary>On real threads: in virtual time no request takes time, and no disk blocks.</summary>
+        [Fact]
+        [Trait("Category", "Slow")]
+        public async Task Request_time_counts_in_a_quota_and_a_stalled_disk_turns_clients_away()
+        {
+            using var answers = new ManualResetEventSlim();
+            await using var cluster = await ThreadedCluster.StartAsync(3, ("log.dir.failure.timeout.ms", "2000"));
+            var server = Serve(cluster.Node(1), TimeProvider.System);
+            var port = server.Listen(cluster.Node(1).Addresses[0].Name, new(cluster.HostOf(1), 0)).Port;
+            try
+            {
+                using var channel = await SpeakTextAsync(cluster.OpenChannelAsync(1, port));
+                using var admin = await cluster.ConnectAsync(2);
+                Assert.Equal("False", await CallAsync(channel, "muted"));
+                await admin.CallAsync(QuotaOfText(QuotaKeys.RequestTime, 1e-6), version: 1);
+                await Wait.UntilAsync(async () => await CallAsync(channel, "muted") == "True");
+
+                cluster.Disk(1).Faults.Writing = _ => answers.Wait();
+                await admin.SendAsync(Requests.CreateTopic("t", 3), version: 7);
+                await Wait.UntilAsync(async () => await CallAsync(channel, "muted") == Disconnected);
+            }
+            finally
+            {
+                answers.Set();
+                await server.StopAsync();
+            }
+        }
+    }
+
     public void Dispose()
     {
         OnNode(_server.StopAsync);
@@ -132,15 +204,49 @@ public sealed class SecondProtocolTests : IDisposable
     private string Call(string command)
     {
         var reply = "";
-        _node.Broker.Run(async () =>
-        {
-            await _channel.SendAsync(TextFraming.Write(command));
-            reply = TextFraming.Read((await _channel.ReceiveAsync())!);
-        });
+        _node.Broker.Run(async () => reply = await CallAsync(_channel, command));
         return reply;
     }
 
-    private void Add(Acl acl) => _node.Broker.Run(connection => connection.AddAclsAsync(acl));
+    private void Connect() => _node.Broker.Run(async () => _channel = await SpeakTextAsync(_node.Broker.OpenChannelAsync(Port)));
+
+    private static ConnectionServer Serve(BrokerNode node, TimeProvider time) =>
+        node.Services!.Servers.Open(new TextProtocol(node.Services, time), new());
+
+    private static async Task<IFrameChannel> SpeakTextAsync(ValueTask<IFrameChannel> opening)
+    {
+        var channel = await opening;
+        channel.UseFraming(new TextFraming());
+        return channel;
+    }
+
+    private static async Task<string> CallAsync(IFrameChannel channel, string command)
+    {
+        try
+        {
+            await channel.SendAsync(TextFraming.Write(command));
+            return await channel.ReceiveAsync() is { } reply ? TextFraming.Read(reply) : Disconnected;
+        }
+        catch (IOException)
+        {
+            return Disconnected;
+        }
+    }
+
+    private static AlterClientQuotasRequest QuotaOfText(string key, double rate) =>
+        new()
+        {
+            Entries =
+            [
+                new()
+                {
+                    Entity = [new() { EntityType = QuotaEntity.ClientIdType, EntityName = "text" }],
+                    Ops = [new() { Key = key, Value = rate }],
+                },
+            ],
+        };
+
+    private void Add(Acl acl) => _node.Grant(acl);
 
     private void OnNode(Func<Task> work) =>
         _node.Broker.World.RunUntil(_node.Broker.Machine.Run(work), TimeSpan.FromMinutes(1), "The second protocol");

@@ -6,7 +6,10 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Clients;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.Broker.Tests.Protocols;
 
@@ -14,11 +17,15 @@ namespace LogCluster.Broker.Tests.Protocols;
 /// A second protocol that checks nothing itself. A frame is a line of text, such as "put orders hello". The reply is an error code, or
 /// "None" and what was read. The reply to "take" is pushed, as a broker of queues would do.
 /// </summary>
-internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IRequestProcessor
+internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IClientProtocol
 {
     private int _epoch;
 
     public Framing Framing { get; } = new TextFraming();
+
+    public ISaslFraming? Logins { get; } = new TextLogins();
+
+    public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection) => ("text", false);
 
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {
@@ -38,6 +45,14 @@ internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IRequ
             case ["trim", var topic]:
                 var (error, _) = await node.Deletion.Delete(client, topic, [(0, -1)], TimeSpan.FromSeconds(1))[0];
                 return TextFraming.Write($"{error}");
+            case ["create", var topic]:
+                var created = await node.Topics.CreateAsync(client.Sender, new() { Topics = [TopicCreator.WithDefaults(topic)] });
+                return TextFraming.Write($"{created.Topics[0].ErrorCode}");
+            case ["delete", var topic]:
+                var deleted = await node.Topics.DeleteAsync(client.Sender, new() { Topics = [new() { Name = topic }] });
+                return TextFraming.Write($"{deleted.Responses[0].ErrorCode}");
+            case ["muted"]:
+                return TextFraming.Write($"{client.Connection.Mute.IsOn}");
             case ["take", var group, var topic]:
                 _ = PushAsync(client, group, topic);
                 return null;
@@ -79,6 +94,20 @@ internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IRequ
         var outcome = round.Outcomes.Single().Single();
         return string.Join(' ', [$"{outcome.Error}", .. outcome.Acquired.Select(range => $"{range.FirstOffset}")]);
     }
+}
+
+/// <summary>A login is "login MECHANISM MESSAGE".</summary>
+internal sealed class TextLogins : ISaslFraming
+{
+    public (string Mechanism, ReadOnlyMemory<byte> Message)? Read(ReadOnlyMemory<byte> frame) =>
+        Encoding.UTF8.GetString(frame.Span[5..^1]).Split(' ') is ["login", var mechanism, var message]
+            ? (mechanism, Encoding.UTF8.GetBytes(message))
+            : null;
+
+    public WireWriter Write(ReadOnlySpan<byte> message, bool isLoggedIn) =>
+        TextFraming.Write(isLoggedIn ? "None" : Encoding.UTF8.GetString(message));
+
+    public WireWriter WriteRefusal() => TextFraming.Write("refused");
 }
 
 /// <summary>Shaped like the framing of AMQP: a type, a size, the payload, and a byte that ends the frame.</summary>

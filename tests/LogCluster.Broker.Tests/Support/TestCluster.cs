@@ -159,8 +159,10 @@ internal sealed class TestCluster : IDisposable
             await scenario(connection);
         });
 
-    public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) =>
-        new(await _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None));
+    public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) => new(await OpenChannelAsync(id, port));
+
+    public ValueTask<IFrameChannel> OpenChannelAsync(int id, int port) =>
+        _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None);
 
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 

@@ -54,8 +54,10 @@ internal sealed class ThreadedCluster : IAsyncDisposable
 
     public string HostOf(int id) => $"{_network}.{id}";
 
-    public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) =>
-        new(await _tcp.ConnectAsync(new PeerAddress(HostOf(id), port), CancellationToken.None));
+    public async Task<TestConnection> ConnectAsync(int id, int port = BrokerPort) => new(await OpenChannelAsync(id, port));
+
+    public ValueTask<IFrameChannel> OpenChannelAsync(int id, int port) =>
+        _tcp.ConnectAsync(new PeerAddress(HostOf(id), port), CancellationToken.None);
 
     public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(node => Task.Run(node.StopAsync))).WaitAsync(Wait.Patience);
 }

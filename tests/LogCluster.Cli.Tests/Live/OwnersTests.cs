@@ -12,12 +12,19 @@ public sealed class OwnersTests
     [Fact]
     public async Task Health_names_work_without_an_owner_or_a_right_and_no_page_names_it_after_a_revocation()
     {
-        await using var open = await BrokerProcess.StartAsync();
+        // The node moves on to the next variable, which deletes its data.
+        var open = await BrokerProcess.StartAsync();
         var logctl = new Logctl(open.Bootstrap);
-        await logctl.LinesAsync("topics create secret-out");
-        await logctl.LinesAsync("exchanges create secret-in --bind secret-out");
-        await logctl.LinesAsync("produce secret-in --header x-message-id=1 --header x-cron=@every_second", "tick");
-        await open.TerminateAsync();
+        try
+        {
+            await logctl.LinesAsync("topics create secret-out");
+            await logctl.LinesAsync("exchanges create secret-in --bind secret-out");
+            await logctl.LinesAsync("produce secret-in --header x-message-id=1 --header x-cron=@every_second", "tick");
+        }
+        finally
+        {
+            await open.TerminateAsync();
+        }
 
         var address = $"127.0.0.1:{Ports.Free()}";
         await using var secured = open.With([.. Secured, $"logcluster.http.listener={address}"]);
