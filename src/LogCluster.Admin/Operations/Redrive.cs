@@ -37,7 +37,9 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 + $"The first is at offset {offset} of {partition}. {reason}"
             : "";
 
-    /// <summary>Counts the dead letters that are left to send. Refuses if one has no target, or its target is unknown or not trusted.</summary>
+    /// <summary>
+    /// Counts the dead letters that are left to send. Refuses if one has no target, or its target is unknown or not trusted.
+    /// </summary>
     public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
     {
         // Counting reads the whole topic, so a mistyped target is refused first.

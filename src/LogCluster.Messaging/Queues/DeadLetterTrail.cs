@@ -7,7 +7,7 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// The topics in which a dead letter has died before. A group may read a dead-letter topic and have another one itself. A letter that would
-/// return to a topic of its trail stays where it is, or two groups would pass it round for ever.
+/// return to a topic of its trail stays where it is, or two groups would pass it round endlessly.
 /// </summary>
 internal static class DeadLetterTrail
 {

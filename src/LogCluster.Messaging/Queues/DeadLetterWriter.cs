@@ -193,7 +193,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     private bool TakesDeadLetters(string topic) =>
         new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
 
-    /// <summary>Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.</summary>
+    /// <summary>
+    /// Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.
+    /// </summary>
     private string? FaultOfName(string name)
     {
         var isFree =

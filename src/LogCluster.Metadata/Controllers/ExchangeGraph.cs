@@ -5,7 +5,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>The exchanges, their targets and their sources while one request changes them. It keeps records from going round in a circle.</summary>
+/// <summary>
+/// The exchanges, their targets and their sources while one request changes them. It keeps records from going round in a circle.
+/// </summary>
 internal sealed class ExchangeGraph(MetadataImage image)
 {
     private readonly Dictionary<string, List<string>> _added = new(StringComparer.Ordinal);

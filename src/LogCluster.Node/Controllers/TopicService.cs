@@ -47,8 +47,8 @@ public sealed class TopicService(
     }
 
     /// <summary>
-    /// Completes when this node has closed the logs. Otherwise it could acknowledge records for a new topic of the same name, and delete them
-    /// with the old one. The parameters are those of <see cref="CreateAsync"/>.
+    /// Completes when this node has closed the logs. Otherwise it could acknowledge records for a new topic of the same name, and delete
+    /// them with the old one. The parameters are those of <see cref="CreateAsync"/>.
     /// </summary>
     public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
     {
@@ -63,7 +63,9 @@ public sealed class TopicService(
         return response;
     }
 
-    /// <summary>Creates a topic that standing work needs, with the rights of its owner if it has one. The metadata shows the result.</summary>
+    /// <summary>
+    /// Creates a topic that standing work needs, with the rights of its owner if it has one. The metadata shows the result.
+    /// </summary>
     public Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner) =>
         owner is null ? creator.TryCreateAsync(topic) : CreateAsync(owner.Value, new() { Topics = [topic] });
 

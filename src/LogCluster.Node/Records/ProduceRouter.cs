@@ -11,7 +11,9 @@ namespace LogCluster.Node.Records;
 /// The guarded write to any leader, on behalf of a principal: for exchanges, dead letters, and a protocol whose clients cannot be
 /// redirected. Thread-safe. A write passes these steps:
 /// <list type="number">
-/// <item>Its topic must not be internal, and the sender needs WRITE on it. A leader of Kafka would only check the rights of this node.</item>
+/// <item>
+/// Its topic must not be internal, and the sender needs WRITE on it. A leader of Kafka would only check the rights of this node.
+/// </item>
 /// <item>It waits until the sender's quota on this node covers it. A leader could only mute the connection that all senders share.</item>
 /// <item>The <see cref="ProduceService"/> of the leader checks the sender again, and appends with acks=all.</item>
 /// </list>
@@ -76,6 +78,6 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 }
 
 /// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
-/// <param name="IsAbandoned">True when nobody wants the write any more. It then leaves its wait for the quota, and is not sent.</param>
+/// <param name="IsAbandoned">True when the caller has ended. It then leaves its wait for the quota, and is not sent.</param>
 /// <param name="IsRetry">An earlier attempt has paid for it, so a partition that is offline does not use up the quota.</param>
 public sealed record RoutedBatch(TopicImage Topic, int Partition, byte[] Bytes, Func<bool> IsAbandoned, bool IsRetry = false);

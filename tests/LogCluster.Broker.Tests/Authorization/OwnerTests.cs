@@ -10,7 +10,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Authorization;
 
-/// <summary>Who owns standing work, what it costs its owner, and how a tenant tries to get round both.</summary>
+/// <summary>The owners of standing work, their quotas, and the attempts of a tenant to evade both.</summary>
 public sealed class OwnerTests : IDisposable
 {
     private const int Rate = 10_000;

@@ -9,7 +9,9 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Producing;
 
-/// <summary>A node writes for a user to a leader on another node. The nodes are super users, so only the user's rights can refuse.</summary>
+/// <summary>
+/// A node writes for a user to a leader on another node. The nodes are super users, so only the user's rights can refuse.
+/// </summary>
 public sealed class ProduceRouterTests : IDisposable
 {
     private static readonly Sender Shop = new(new(Principal.User("shop"), "10.0.0.7"), "gateway", "publish");
