@@ -17,7 +17,8 @@ internal static class StockClient
         Acks acks = Acks.All,
         string? authority = null,
         int? batchRecords = null,
-        Func<Headers>? headers = null
+        Func<Headers>? headers = null,
+        int partitionIndex = 0
     )
     {
         var config = new ProducerConfig
@@ -36,7 +37,7 @@ internal static class StockClient
         };
         using var producer = new ProducerBuilder<Null, byte[]>(config).Build();
         var failed = 0L;
-        var partition = new TopicPartition(topic, 0);
+        var partition = new TopicPartition(topic, partitionIndex);
         var message = new Message<Null, byte[]>();
         for (var i = 0L; i < count; i++)
         {

@@ -25,14 +25,22 @@ internal static class ExchangeSuite
 
     private static long NowMs => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
 
-    /// <param name="args">The number of pending messages.</param>
+    /// <param name="args">The number of pending messages; or "burst" and a number of partitions, for that measure alone.</param>
     public static async Task<int> RunAsync(string server, string[] args)
     {
         Console.WriteLine("| broker | load | result | load average |\n|---|---|---|---|");
+        if (args is ["burst", .. var rest])
+        {
+            await using var alone = new NodeCluster(server, Port, 1);
+            await alone.CreateAsync(["steady"], 1);
+            await MeasureBurstAsync(alone, rest is [var partitions] ? int.Parse(partitions, CultureInfo.InvariantCulture) : 1);
+            return 0;
+        }
+
         await using (var node = new NodeCluster(server, Port, 1))
         {
             await MeasureSteadyAsync(node);
-            await MeasureBurstAsync(node);
+            await MeasureBurstAsync(node, partitions: 1);
         }
 
         await MeasurePendingAsync(server, args is [var count] ? int.Parse(count, CultureInfo.InvariantCulture) : 20_000_000);
@@ -66,10 +74,11 @@ internal static class ExchangeSuite
         );
     }
 
-    private static async Task MeasureBurstAsync(MeasuredCluster node)
+    private static async Task MeasureBurstAsync(MeasuredCluster node, int partitions)
     {
-        var (exchange, dueMs) = (await CreateAsync(node, "burst"), NowMs + LeadMs);
-        Fill(node, exchange, Burst, RecordBytes, () => dueMs);
+        var (exchange, dueMs) = (await CreateAsync(node, "burst", partitions: partitions), NowMs + LeadMs);
+        for (var index = 0; index < partitions; index++)
+            Fill(node, exchange, (Burst + index) / partitions, RecordBytes, () => dueMs, index);
         await PassAsync(node, "burst");
         var other = new SteadyProducer(node.Bootstrap, new(200, Acks.All), _ => new("steady", 0));
         await Task.Delay(DelayMs);
@@ -108,12 +117,12 @@ internal static class ExchangeSuite
 
     private static string ExchangeOf(string target) => $"{target}.delayed";
 
-    private static async Task<string> CreateAsync(MeasuredCluster cluster, string target, int delayMs = 0)
+    private static async Task<string> CreateAsync(MeasuredCluster cluster, string target, int delayMs = 0, int partitions = 1)
     {
         await cluster.CreateAsync([target], 1);
         await cluster.CreateAsync(
             [ExchangeOf(target)],
-            1,
+            partitions,
             new(StringComparer.Ordinal)
             {
                 ["exchange.type"] = "fanout",
@@ -124,8 +133,8 @@ internal static class ExchangeSuite
         return ExchangeOf(target);
     }
 
-    private static void Fill(MeasuredCluster cluster, string exchange, int count, int recordBytes, Func<long> dueMs) =>
-        StockClient.Produce(cluster.Bootstrap, exchange, Payload.Of(recordBytes), count, "none", headers: () =>
+    private static void Fill(MeasuredCluster cluster, string exchange, int count, int recordBytes, Func<long> dueMs, int partition = 0) =>
+        StockClient.Produce(cluster.Bootstrap, exchange, Payload.Of(recordBytes), count, "none", partitionIndex: partition, headers: () =>
             [new Header(Rules.QueueHeaders.DeliverAt, Encoding.ASCII.GetBytes($"{dueMs()}"))]
         );
 

@@ -22,6 +22,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// cancel, replace     all messages with its id leave the schedule; a replace then goes on like a send, but is never a duplicate
 /// due, deliverable    it is routed; a cron message also enters the schedule again, and waits there while its author lacks WRITE
 /// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
+/// abandoned           it stays in the schedule, untouched, until a verdict comes or there is a dead-letter topic
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
 /// Another client library may have put the same key into another partition. <see cref="Relays"/> says how the two work together.
@@ -104,6 +105,8 @@ internal sealed class Dispatcher
     /// <summary>Moves on some of the messages whose time has come.</summary>
     public void FireDue(long horizonMs)
     {
+        if (State.Abandoned > 0 && Settings.DeadLetterTopic is not null)
+            _schedule.TakeAbandoned(_exchange.RoutedBytesPerTurn).ForEach(CheckBack);
         foreach (var message in _schedule.TakeDue(horizonMs, _exchange.RoutedBytesPerTurn))
         {
             if (message.State() != MessageState.Deliverable)
@@ -150,7 +153,7 @@ internal sealed class Dispatcher
             State.RerouteBelowSerial = State.NextSerial;
         }
 
-        var untried = _unroutable.All().TakeWhile(entry => entry.Key.High < State.RerouteBelowSerial);
+        var untried = _unroutable.Through(new(State.RerouteBelowSerial - 1, 0));
         if (StoreEntry.Split(untried, _exchange.RoutedBytesPerTurn).FirstOrDefault() is not { } some)
             return false;
         _unroutable.TrimThrough(some[^1].Key);
@@ -368,17 +371,13 @@ internal sealed class Dispatcher
         {
             message.MoveTo(MessageState.InDoubt);
             _outboxes.Add(message.With(_exchange.WallClockMs, (QueueHeaders.CheckAttempt, $"{message.Checks}")), topic);
+            _schedule.Add(message, _exchange.WallClockMs + Settings.CheckIntervalMs);
         }
-        else if (_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it was neither committed nor rolled back"))
-        {
-            return;
-        }
-        else
+        else if (!_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it was neither committed nor rolled back"))
         {
             message.MoveTo(MessageState.Abandoned);
+            _schedule.Add(message, MessageSchedule.NeverMs);
         }
-
-        _schedule.Add(message, _exchange.WallClockMs + Settings.CheckIntervalMs);
     }
 }
 

@@ -51,6 +51,9 @@ internal sealed class Exchange
     /// <summary>Copies the ranges of <c>exchange.source</c>; null without that setting.</summary>
     private readonly SourceReader? _source;
 
+    /// <summary>Its part of the budget of the node, apart from shipments.</summary>
+    private readonly MemoryCharge _memory;
+
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
 
@@ -62,12 +65,13 @@ internal sealed class Exchange
     {
         _partition = partition;
         _services = services;
-        _context = new(partition.TopicPartition, store, instructions, services.Time)
+        _context = new(partition.TopicPartition, store, instructions, services.Runtime.Budgets.Exchanges, services.Time)
         {
             Rules = services.Rules,
             Metrics = services.Metrics,
             Owners = services.Producer.Owners,
         };
+        _memory = new(_context.Memory);
         _schedule = new(store, State);
         _steps = new(services.Time, wake);
         _outboxes = new(_context, _steps, services) { RelayRefused = message => _dispatcher!.Route(message) };
@@ -85,18 +89,29 @@ internal sealed class Exchange
     /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
     public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
 
+    /// <summary>Messages are on their way to their targets, or still to be copied from the source.</summary>
+    public bool IsShipping => State.Outboxes.Count > 0 || _source?.LeftCount > 0;
+
     private ExchangeState State => _context.State;
 
+    /// <summary>Grows only when somebody else appends to the log.</summary>
+    private long ForeignCount => _partition.Log.LogEndOffset - Store.Blobs.AppendedCount;
+
     /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
-    public bool RunTurn(InstructionReader instructions)
+    /// <param name="hasSpace">On a full disk it does only what lets retention go on, because that has to fit into the reserve.</param>
+    public bool RunTurn(InstructionReader instructions, bool hasSpace)
     {
+        var foreignCount = ForeignCount;
+        var logEndOffset = foreignCount + Store.Blobs.AppendedCount;
         _context.Instructions = instructions;
         var wallClockMs = _context.WallClockMs;
         var endOffset = _partition.HighWatermark.Current;
         var position = State.Position;
         _context.MustCommit = false;
+        if (!hasSpace && HasExpiredUnread(endOffset))
+            _context.MustCommit |= ReadSome();
         // Messages that were unroutable come before later ones.
-        if (!_dispatcher.Reroute())
+        if (hasSpace && !_dispatcher.Reroute())
         {
             _context.MustCommit |= ReadSome();
             _dispatcher.FireDue(_context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs));
@@ -104,25 +119,45 @@ internal sealed class Exchange
 
         // A backlog waits in its source, not in the outboxes.
         var isAllInFlight = _outboxes.Busy.TrueForAll(outbox => outbox.IsSiding || outbox.Stored.Count == outbox.Stored.InFlight?.Count);
-        if (_source is not null && State.Unroutable == 0 && isAllInFlight)
+        if (hasSpace && _source is not null && State.Unroutable == 0 && isAllInFlight)
             _context.MustCommit |= _source.Advance();
         var hasStepped = _steps.RunAll();
-        if (!_context.MustCommit && !Store.HasWork)
-            return hasStepped || State.Position > position;
+        Invariant.Check(State.Position >= position);
+        var mustCommit = _context.MustCommit || Store.HasWork;
+        if (mustCommit)
+            Commit();
+        // It need not read what it has just written.
+        if (State.Position == logEndOffset && ForeignCount == foreignCount)
+            State.Position = foreignCount + Store.Blobs.AppendedCount;
+        _memory.Set(Store.MemoryBytes + (_source?.MemoryBytes ?? 0));
+        return mustCommit || hasStepped || State.Position > position;
+    }
+
+    /// <summary>Unread records keep retention from deleting even the first segment.</summary>
+    private bool HasExpiredUnread(long endOffset) =>
+        _partition.Log.View.EndOffsetOf(0) > State.Position
+        && _partition.Log.Retention.FirstRetainedOffset(endOffset, _context.WallClockMs) > State.Position;
+
+    private void Commit()
+    {
         _outboxes.Busy.ForEach(outbox => outbox.NoteOwner());
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
         // A wrong state must not be stored: the next load then begins at the last sound one.
-        Invariant.Check(State.Position >= position && State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
+        Invariant.Check(State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
         Invariant.Check(State.Outboxes.TrueForAll(outbox => outbox.Count >= (outbox.InFlight?.Count ?? 1)));
-        Store.Commit(VersionPrefix.Encode(State), _services.LedCount);
-        return true;
+        Store.Commit(VersionPrefix.Encode(State), _services.StoreBytesMax);
     }
 
     /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
     public void OnReplicated() => _steps.OnReplicated();
 
-    /// <summary>Ends its shippers.</summary>
-    public void Close() => _steps.Close();
+    /// <summary>Ends its shippers, and returns its memory.</summary>
+    public void Close()
+    {
+        _steps.Close();
+        _memory.Set(0);
+        _outboxes.Shipments.Set(0);
+    }
 
     /// <summary>Applies retention to all that is neither unread nor pending. Call it only when the last turn is replicated.</summary>
     public void DeleteOldRecords()
@@ -223,7 +258,7 @@ internal sealed class Exchange
                     $"suspended for {scheduled.Message.Author()?.Principal}",
                 _ => scheduled.Message.Cron is { } cron ? $"repeats at {cron}" : "delayed",
             },
-            scheduled.AtMs
+            scheduled.AtMs == MessageSchedule.NeverMs ? scheduled.Message.DueMs : scheduled.AtMs
         );
 
     private static ExchangeReport.Message Describe(ExchangeMessage message, string state, long dueMs)
@@ -282,7 +317,7 @@ internal sealed class Exchange
         {
             if (records.Current.Offset < State.Position)
                 continue;
-            if (Store.UncommittedBytes >= ExchangeContext.TurnBytes)
+            if (Store.UncommittedBytes >= _context.StepBytes)
                 return false;
             if (!_dispatcher.TryAccept(ExchangeMessages.CopyOf(records.Current), records.Current.TimestampMs))
                 return false;

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
@@ -16,8 +17,16 @@ using LogCluster.Rules;
 namespace LogCluster.Messaging.Exchanges;
 
 /// <summary>The store, the state and the settings of one loaded partition of an exchange, for all its parts. Not thread-safe.</summary>
-internal sealed class ExchangeContext(TopicPartition id, LogStore store, InstructionReader instructions, TimeProvider time)
+internal sealed class ExchangeContext(
+    TopicPartition id,
+    LogStore store,
+    InstructionReader instructions,
+    MemoryBudget memory,
+    TimeProvider time
+)
 {
+    private const int StepBytesMin = 16 << 10;
+
     /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
     public static int TurnBytes => Knob.Of(512 << 10, min: 256);
 
@@ -45,8 +54,17 @@ internal sealed class ExchangeContext(TopicPartition id, LogStore store, Instruc
 
     public long WallClockMs => time.WallClockMs();
 
-    /// <summary>Limits the messages that one turn routes. It shrinks with the number of bindings, because each may make a copy.</summary>
-    public int RoutedBytesPerTurn => TurnBytes / Math.Max(1, Instructions.Settings.Bindings.Count / 4);
+    /// <summary>The memory that all exchanges of the node share.</summary>
+    public MemoryBudget Memory => memory;
+
+    /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
+    public int StepBytes => (int)Math.Min(TurnBytes, Math.Max(StepBytesMin, memory.FreeBytes / 16));
+
+    /// <summary>
+    /// Limits the due messages that one turn routes. They stay in memory until they have arrived, and each collection meanwhile stops the
+    /// whole node to move them. So a burst goes in small steps.
+    /// </summary>
+    public int RoutedBytesPerTurn => StepBytes / 8;
 
     public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
 
@@ -65,13 +83,21 @@ public sealed record ExchangeServices(
     ExchangeRules Rules
 )
 {
-    public BlobCache Cache { get; } = new();
+    private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
+
+    /// <summary>The decoded pages and indexes of all stores.</summary>
+    public BudgetedCache<(BlobLog, long), object> Cache { get; } =
+        new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
 
     /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
     public ExchangeMetrics? Metrics { get; set; }
 
     /// <summary>The number of partitions of exchanges that this node leads.</summary>
     public int LedCount { get; set; }
+
+    /// <summary>The memory for the recent changes of one store. Stores divide half of the budget, and give way when it runs low.</summary>
+    public long StoreBytesMax =>
+        Math.Min(Runtime.Budgets.Exchanges.FreeBytes, Runtime.Budgets.Exchanges.LimitBytes / Math.Max(1, LedCount)) / 2;
 
     public TimeProvider Time => Runtime.Time;
 

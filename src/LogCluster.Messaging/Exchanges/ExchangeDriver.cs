@@ -6,22 +6,32 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage.Directories;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Messaging.Exchanges;
 
-/// <summary>Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. Thread-safe.</summary>
-public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services) : IOffsetWaiter
+/// <summary>
+/// Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. An idle exchange sleeps until
+/// a record comes, or a message or retention is due. After a while it writes its memtables, to free their memory. Thread-safe.
+/// </summary>
+public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, LogDirectorySet directories, ExchangeServices services)
 {
-    /// <summary>An idle exchange looks this often for a step of the clock, and for changed settings and targets.</summary>
+    /// <summary>Messages with shorter delays leave from memory, without being written as tables.</summary>
+    private static readonly TimeSpan FreeMemoryAfter = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SleepMax = TimeSpan.FromDays(1);
+
+    /// <summary>A busy exchange publishes its report so often, and looks whether an obstacle has gone.</summary>
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     private readonly AsyncLock _turn = new();
-    private readonly OffsetMonitor _wakes = new(services.Time);
+    private readonly PartitionWatch _watch = new(partition, services.Time);
     private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
     private Exchange? _exchange;
     private volatile ExchangeReport _lastReport = new();
-    private long _wakeCount;
+    private long _reportedAt = services.Time.GetTimestamp();
+    private long _cleanedAt = services.Time.GetTimestamp();
+    private long _workedAt;
 
     public Partition Partition => partition;
 
@@ -30,16 +40,23 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>The counts of the exchange for metrics. They are at most a tick old, and list no messages.</summary>
     public ExchangeReport LastReport => _lastReport;
 
+    /// <summary>How long the oldest undelivered message has been due. That grows while the exchange sleeps.</summary>
+    public long LateMs =>
+        _lastReport.LateMs + (_lastReport.Undelivered > 0 ? (long)services.Time.GetElapsedTime(_reportedAt).TotalMilliseconds : 0);
+
     private InstructionReader Instructions =>
         InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
 
-    private bool IsLeading => !_wakes.IsClosed && partition.Producing.CanAppendAs(epoch);
+    /// <summary>True a few megabytes before producers are refused. Retention then waits for no interval.</summary>
+    private bool IsDiskFull => !directories.Of(partition.Log).HasFreeSpace;
+
+    private bool IsLeading => !_watch.IsClosed && partition.Producing.CanAppendAs(epoch);
 
     /// <summary>Leads the exchange until <see cref="Close"/>. It never fails.</summary>
     public async Task RunAsync()
     {
         await Task.Yield();
-        while (!_wakes.IsClosed)
+        while (!_watch.IsClosed)
         {
             try
             {
@@ -54,13 +71,14 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
             _exchange?.Close();
             await InTurnAsync(() => _exchange = null);
-            await _wakes.WaitForAsync(long.MaxValue, Tick);
+            await _watch.PauseAsync(Tick);
         }
     }
 
-    public void Close() => _wakes.Close();
+    public void Close() => _watch.Close();
 
-    public void Signal(WaitOutcome outcome) => Wake();
+    /// <summary>Asks for another turn.</summary>
+    public void Wake() => _watch.Wake();
 
     /// <summary>A fresh report with the first pending messages; null while the exchange is being loaded.</summary>
     public Task<ExchangeReport?> ReportAsync(int pendingMax, string id) =>
@@ -68,7 +86,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             try
             {
-                return _exchange?.Report(pendingMax, id) ?? (_lastReport.WaitReasons.Count > 0 ? _lastReport : null);
+                if (_exchange is { } exchange)
+                    return Report(exchange, pendingMax, id);
+                return _lastReport.WaitReasons.Count > 0 ? _lastReport : null;
             }
             catch (IOException)
             {
@@ -83,40 +103,64 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         if (!IsLeading)
             return;
         var exchange = await InTurnAsync(Load);
-        var reportedAt = services.Time.GetTimestamp();
-        var cleanedAt = services.Time.GetTimestamp();
-        var cleanInterval = services.Config.LogRetentionCheckInterval;
-        while (IsLeading)
+        _workedAt = services.Time.GetTimestamp();
+        for (_watch.Mark(); IsLeading; _watch.Mark())
         {
-            var wakes = _wakes.Current;
-            var highWatermark = partition.HighWatermark.Current;
-            var idle = Tick;
-            using (await _turn.AcquireAsync())
-            {
-                if (highWatermark > exchange.Store.Address || !services.Rules.WaitsForCommit)
-                {
-                    exchange.OnReplicated();
-                    if (partition.Producing.HasEnoughInSync && services.Time.GetElapsedTime(cleanedAt) >= cleanInterval)
-                    {
-                        cleanedAt = services.Time.GetTimestamp();
-                        exchange.DeleteOldRecords();
-                    }
-
-                    if (partition.Producing.HasEnoughInSync)
-                        idle = exchange.RunTurn(Instructions)
-                            ? TimeSpan.Zero
-                            : TimeSpan.FromMilliseconds(
-                                Math.Clamp(exchange.NextDueMs - services.Runtime.WallClockMs, 1, Tick.TotalMilliseconds)
-                            );
-                }
-
-                if (IsTime(ref reportedAt, Tick))
-                    Publish(exchange.Report(pendingMax: 0, id: ""));
-            }
-
+            var sleep = await InTurnAsync(() => Work(exchange));
             await Task.Yield();
-            await WaitAsync(wakes, highWatermark, idle);
+            await _watch.WaitAsync(sleep, wantsRecords: true);
         }
+    }
+
+    /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>
+    private TimeSpan Work(Exchange exchange)
+    {
+        var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Rules.WaitsForCommit;
+        if (isReplicated)
+            exchange.OnReplicated();
+        var sleep = isReplicated && partition.Producing.HasEnoughInSync ? RunTurn(exchange) : Tick;
+        if (services.Time.GetElapsedTime(_reportedAt) >= Tick)
+            Publish(Report(exchange, pendingMax: 0, id: ""));
+        return sleep;
+    }
+
+    private TimeSpan RunTurn(Exchange exchange)
+    {
+        var isFull = IsDiskFull;
+        var cleanInterval = isFull ? Tick : services.Config.LogRetentionCheckInterval;
+        if (services.Time.GetElapsedTime(_cleanedAt) >= cleanInterval)
+        {
+            _cleanedAt = services.Time.GetTimestamp();
+            exchange.DeleteOldRecords();
+        }
+
+        var idleTime = services.Time.GetElapsedTime(_workedAt);
+        if (!isFull && idleTime >= FreeMemoryAfter)
+            exchange.Store.FreeMemory();
+        var hasWorked = exchange.RunTurn(Instructions, hasSpace: !isFull || directories.Of(partition.Log).Capacity.UsableBytes > 0);
+        if (hasWorked || isFull)
+        {
+            _workedAt = services.Time.GetTimestamp();
+            return hasWorked ? TimeSpan.Zero : Tick;
+        }
+
+        var sleepMs = Math.Min(
+            exchange.NextDueMs - services.Runtime.WallClockMs,
+            (cleanInterval - services.Time.GetElapsedTime(_cleanedAt)).TotalMilliseconds
+        );
+        if (exchange.IsShipping || _reportedAt <= _workedAt)
+            sleepMs = Math.Min(sleepMs, Tick.TotalMilliseconds);
+        else if (idleTime < FreeMemoryAfter)
+            sleepMs = Math.Min(sleepMs, (FreeMemoryAfter - idleTime).TotalMilliseconds);
+        return TimeSpan.FromMilliseconds(Math.Clamp(sleepMs, 1, SleepMax.TotalMilliseconds));
+    }
+
+    private ExchangeReport Report(Exchange exchange, int pendingMax, string id)
+    {
+        var report = exchange.Report(pendingMax, id);
+        if (IsDiskFull)
+            report.WaitReasons.Add("its disk is full; a lower retention.ms frees the messages that have left");
+        return report;
     }
 
     private Exchange Load()
@@ -157,26 +201,13 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         foreach (var reason in report.WaitReasons.Except(_lastReport.WaitReasons, StringComparer.Ordinal))
             LogExchangeStuck(_logger, partition.TopicPartition, reason);
         _lastReport = report;
+        _reportedAt = services.Time.GetTimestamp();
     }
 
     private async Task WaitForHighWatermarkAsync(long offset)
     {
-        while (IsLeading && partition.HighWatermark.Current < offset)
-            await WaitAsync(_wakes.Current, offset - 1, Tick);
-    }
-
-    private async Task WaitAsync(long wakes, long highWatermark, TimeSpan timeout)
-    {
-        using var watch = partition.HighWatermark.Register(highWatermark + 1, this);
-        await _wakes.WaitForAsync(wakes + 1, timeout);
-    }
-
-    private bool IsTime(ref long lastAt, TimeSpan interval)
-    {
-        if (services.Time.GetElapsedTime(lastAt) < interval)
-            return false;
-        lastAt = services.Time.GetTimestamp();
-        return true;
+        for (_watch.Mark(); IsLeading && partition.HighWatermark.Current < offset; _watch.Mark())
+            await _watch.WaitAsync(Tick, wantsRecords: true);
     }
 
     private async Task<T> InTurnAsync<T>(Func<T> step)
@@ -184,8 +215,6 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         using var turn = await _turn.AcquireAsync();
         return step();
     }
-
-    private void Wake() => _wakes.Advance(Interlocked.Increment(ref _wakeCount));
 
     [LoggerMessage(EventId = EventIds.ExchangeStuck, Level = LogLevel.Warning, Message = "Messages of exchange {Partition} wait: {Reason}")]
     private static partial void LogExchangeStuck(ILogger logger, TopicPartition partition, string reason);

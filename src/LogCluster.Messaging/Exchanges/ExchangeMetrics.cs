@@ -34,13 +34,18 @@ public sealed class ExchangeMetrics
         );
         meter.CreateObservableGauge(
             "logcluster.exchange.overdue",
-            () => Reports().Select(reports => new Measurement<double>(reports.Max(report => report.LateMs) / 1000.0, reports.Key)),
+            () =>
+                exchanges
+                    .All.GroupBy(LabelOf)
+                    .Select(same => new Measurement<double>(same.Max(driver => driver.LateMs) / 1000.0, same.Key)),
             "s",
             "How long the oldest undelivered message of an exchange has been due."
         );
 
         IEnumerable<IGrouping<KeyValuePair<string, object?>, ExchangeReport>> Reports() =>
-            exchanges.All.GroupBy(driver => _label.Of(driver.Partition.TopicPartition.Topic), driver => driver.LastReport);
+            exchanges.All.GroupBy(LabelOf, driver => driver.LastReport);
+
+        KeyValuePair<string, object?> LabelOf(ExchangeDriver driver) => _label.Of(driver.Partition.TopicPartition.Topic);
     }
 
     public void Count(string exchange, ExchangeOutcome outcome, int count) =>

@@ -9,6 +9,9 @@ namespace LogCluster.Messaging.Exchanges;
 /// <summary>Has an <see cref="ExchangeDriver"/> for each partition of an exchange that this node leads. Thread-safe.</summary>
 public sealed class ExchangeTable(NodeId self, PartitionTable partitions, ExchangeServices services)
 {
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan CachedTimeMax = TimeSpan.FromSeconds(30);
+
     private readonly Lock _lock = new();
     private readonly List<Task> _runs = [];
     private volatile ImmutableSortedDictionary<TopicIdPartition, ExchangeDriver> _drivers = ImmutableSortedDictionary<
@@ -17,6 +20,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
     >.Empty;
     private MetadataImage _image = MetadataImage.Empty;
     private bool _isStopped;
+    private Task? _watch;
 
     public IEnumerable<ExchangeDriver> All => _drivers.Values;
 
@@ -43,6 +47,8 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
                 Follow(id, image.FindTopic(id.TopicId)?.Partitions.GetValueOrDefault(id.Partition));
             _runs.RemoveAll(run => run.IsCompleted);
             services.LedCount = _drivers.Count;
+            if (!_drivers.IsEmpty)
+                _watch ??= services.Runtime.Loops.RunAsync("watch of exchanges", WatchAsync);
         }
     }
 
@@ -60,6 +66,21 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
             await run;
     }
 
+    /// <summary>Looks for steps of the wall clock on behalf of all exchanges, so that they can sleep.</summary>
+    private async Task WatchAsync()
+    {
+        var wallClock = new WallClockWatch(services.Time);
+        while (!Volatile.Read(ref _isStopped))
+        {
+            await Task.Delay(WatchInterval, services.Time);
+            services.Cache.RemoveIdle(CachedTimeMax);
+            if (!wallClock.TakeStep())
+                continue;
+            foreach (var driver in All)
+                driver.Wake();
+        }
+    }
+
     /// <summary>Starts, replaces or stops the driver of a partition, as its leadership demands.</summary>
     private void Follow(TopicIdPartition id, PartitionImage? placed)
     {
@@ -68,7 +89,9 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
         if (running is not null && running.Partition == led && running.Epoch == placed!.LeaderEpoch)
             return;
         running?.Close();
-        _drivers = led is null ? _drivers.Remove(id) : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, services));
+        _drivers = led is null
+            ? _drivers.Remove(id)
+            : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, partitions.Directories, services));
         if (led is not null)
             _runs.Add(_drivers[id].RunAsync());
     }

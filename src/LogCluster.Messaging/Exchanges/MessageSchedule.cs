@@ -19,22 +19,23 @@ namespace LogCluster.Messaging.Exchanges;
 /// </summary>
 internal sealed class MessageSchedule(LogStore store, ExchangeState state)
 {
+    /// <summary>The time of abandoned messages, which wait for no clock. It lies in the year 9000, so tools can still print it.</summary>
+    public const long NeverMs = 222_222_222_222_222;
+
     /// <summary>Holds the messages. Their offsets make the keys unique, and keep those of one time in order.</summary>
     private readonly SortedTree _byTime = store.Tree("time");
 
     /// <summary>An index of that tree. Two ids may have one hash, so a search compares the ids, too.</summary>
     private readonly SortedTree _byId = store.Tree("id", isHashed: true);
 
+    /// <summary><see cref="TakeAbandoned"/> goes on here, so it passes each tombstone once.</summary>
+    private long _abandonedFromOffset;
+
     /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>
-    public long NextMs => _byTime.All().Select(entry => entry.Key.High).FirstOrDefault(long.MaxValue);
+    public long NextMs => _byTime.FirstKey?.High ?? long.MaxValue;
 
     /// <summary>All messages by time, with null for each cancelled one.</summary>
-    public IEnumerable<Scheduled?> All =>
-        _byTime
-            .All()
-            .Select(entry =>
-                entry.Value is null ? null : new Scheduled(entry.Key.High, ExchangeMessages.Decode(entry.Value), entry.SizeBytes)
-            );
+    public IEnumerable<Scheduled?> All => _byTime.All().Select(entry => entry.Value is null ? null : ScheduledOf(entry));
 
     /// <param name="atMs">The time of its delivery, or of its next check-back.</param>
     public void Add(ExchangeMessage message, long atMs)
@@ -44,6 +45,8 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         _byTime.Put(new(atMs, message.Offset), VersionPrefix.Encode(message));
         if (message.Id is { } id)
             _byId.Put(new(MessageIds.KeyOf(id.Span).High, message.Offset), MessageIds.EncodeTime(atMs));
+        if (atMs == NeverMs)
+            _abandonedFromOffset = 0;
         Count(message, 1);
     }
 
@@ -66,12 +69,24 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <summary>Removes and returns the first messages whose time has come: about so many bytes, or one message.</summary>
     public List<ExchangeMessage> TakeDue(long wallClockMs, int bytesMax)
     {
-        var due = StoreEntry.Split(_byTime.All().TakeWhile(entry => entry.Key.High <= wallClockMs), bytesMax).FirstOrDefault([]);
+        var due = StoreEntry.Split(_byTime.Through(new(wallClockMs, long.MaxValue)), bytesMax).FirstOrDefault([]);
         if (due.Count > 0)
             _byTime.TrimThrough(due[^1].Key);
         var messages = due.Where(entry => entry.Value is not null).Select(entry => ExchangeMessages.Decode(entry.Value)).ToList();
         messages.ForEach(Forget);
         return messages;
+    }
+
+    /// <summary>Removes and returns some of the abandoned messages: about so many bytes, or one message.</summary>
+    public List<ExchangeMessage> TakeAbandoned(int bytesMax)
+    {
+        var abandoned = _byTime
+            .Range(new(NeverMs, _abandonedFromOffset), new(NeverMs, long.MaxValue))
+            .Where(entry => entry.Value is not null && ExchangeMessages.Decode(entry.Value).State() == MessageState.Abandoned);
+        var some = StoreEntry.Split(abandoned, bytesMax).FirstOrDefault([]).ConvertAll(ScheduledOf);
+        some.ForEach(Remove);
+        _abandonedFromOffset = some is [.., var last] ? last.Message.Offset : long.MaxValue;
+        return some.ConvertAll(scheduled => scheduled.Message);
     }
 
     /// <summary>Counts the messages again, after the store has lost some.</summary>
@@ -82,6 +97,8 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         foreach (var scheduled in All.OfType<Scheduled>())
             Count(scheduled.Message, 1);
     }
+
+    private static Scheduled ScheduledOf(StoreEntry entry) => new(entry.Key.High, ExchangeMessages.Decode(entry.Value), entry.SizeBytes);
 
     private void Forget(ExchangeMessage message)
     {

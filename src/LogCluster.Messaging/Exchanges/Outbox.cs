@@ -25,12 +25,20 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// <summary>Ends the stored name of a siding. No topic has this character.</summary>
     private const char SidingMark = '#';
 
-    /// <summary>The messages, under the key (serial, 0).</summary>
-    private readonly SortedTree _queue = exchange.Store.Tree($">{stored.Topic}");
+    /// <summary>The memory of a message in a shipment, beside its bytes there and in its batch.</summary>
+    private const int DeliveryBytes = 600;
+
+    /// <summary>A shipment of this memory never waits for the budget.</summary>
+    private const int MemoryBytesMin = 16 << 10;
+
+    private static readonly TimeSpan MemoryPause = TimeSpan.FromMilliseconds(20);
+
     private Shipper? _shipper;
 
     /// <summary>The messages of the current shipment.</summary>
     private List<Delivery> _deliveries = [];
+    private long _chargedBytes;
+    private bool _lacksMemory;
     private DeliveryTarget? _target;
     private long _targetImageOffset = -1;
     private int _shipmentCount;
@@ -43,7 +51,10 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public ExchangeState.Outbox Stored => stored;
 
-    public IEnumerable<ExchangeMessage> Messages => _queue.All().Select(entry => ExchangeMessages.Decode(entry.Value));
+    /// <summary>The messages, under the key (serial, 0).</summary>
+    public SortedTree Queue { get; } = exchange.Store.Tree($">{stored.Topic}");
+
+    public IEnumerable<ExchangeMessage> Messages => Entries().Select(entry => ExchangeMessages.Decode(entry.Value));
 
     public bool IsClosed => all.Steps.IsClosed;
 
@@ -62,11 +73,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
 
-    private IEnumerable<Delivery> Deliveries => _queue.All().Select(DeliveryOf);
+    private IEnumerable<Delivery> Deliveries => Entries().Select(DeliveryOf);
 
-    public void Add(byte[] message)
+    /// <summary>Counts a message that was put into <see cref="Queue"/>.</summary>
+    public void OnAdded()
     {
-        _queue.Put(new(exchange.State.NextSerial++, 0), message);
         stored.Count++;
         if (stored.Count == 1)
             StartShipping();
@@ -81,7 +92,18 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         all.Steps.Watch(_shipper.ShipAllAsync());
     }
 
-    public Task<bool> RunAndReplicateAsync(Action step) => all.Steps.RunAndReplicateAsync(step);
+    public async Task<bool> RunAndReplicateAsync(Action step)
+    {
+        if (_lacksMemory)
+            await Task.Delay(MemoryPause, services.Time);
+        return await all.Steps.RunAndReplicateAsync(() =>
+        {
+            step();
+            var sizeBytes = _deliveries.Sum(MemoryOf);
+            all.Shipments.Set(all.Shipments.Bytes - _chargedBytes + sizeBytes);
+            _chargedBytes = sizeBytes;
+        });
+    }
 
     public Shipment? Resume()
     {
@@ -126,13 +148,23 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (refusal is not null && (!hasOtherPlace || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
             return null;
 
+        // A large message goes to many targets a few at a time.
+        _lacksMemory = MemoryOf(first) > MemoryBytesMin && all.Shipments.Bytes - _chargedBytes > exchange.Memory.FreeBytes;
+        if (_lacksMemory)
+        {
+            (_first, _deliveries) = (null, []);
+            return null;
+        }
+
         _deliveries = [first];
+        var memory = Math.Max(MemoryBytesMin, all.ShipmentMemoryBytes) - MemoryOf(first);
         var bytesMax = Math.Min(ShipmentBytesMax, owners.BytesMax(Owner, QuotaKeys.Produce));
         var room = Math.Min(bytesMax, _target?.BatchBytesMax ?? int.MaxValue) - first.Record.SizeBytesMax;
         foreach (var delivery in Deliveries.Take(recordsMax).Skip(1).TakeWhile(next => next.Record.SizeBytesMax <= room).Select(Fit))
         {
             room -= delivery.Record.SizeBytesMax;
-            if (room < 0 || delivery.Refusal != refusal)
+            memory -= MemoryOf(delivery);
+            if (room < 0 || memory < 0 || delivery.Refusal != refusal)
                 break;
             _deliveries.Add(delivery);
         }
@@ -185,7 +217,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
                 exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
             RemoveDeliveries();
             // Their old keys put them before all later messages.
-            kept.ForEach(delivery => _queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));
+            kept.ForEach(delivery => Queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));
             stored.Count += kept.Count;
         }
         else
@@ -195,6 +227,14 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
         _refused = kept is [var alone] ? (alone.Record, reason!) : null;
         WaitReason = all.CanDeadLetter(Topic) ? null : _refused?.Reason;
+    }
+
+    private static long MemoryOf(Delivery delivery) => DeliveryBytes + (2L * delivery.StoredBytes);
+
+    private IEnumerable<StoreEntry> Entries()
+    {
+        exchange.Store.WriteShared();
+        return Queue.All();
     }
 
     private void FindTarget(MetadataImage image)
@@ -210,6 +250,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
         var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, "does not exist");
+        if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
+            record = _target?.Compress(record, codec) ?? record;
         return delivery with { Record = record, Refusal = refusal };
     }
 
@@ -233,7 +275,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private void RemoveDeliveries()
     {
         Invariant.Check(_deliveries.Count <= stored.Count);
-        _queue.TrimThrough(_deliveries[^1].Key);
+        Queue.TrimThrough(_deliveries[^1].Key);
         exchange.MustCommit = true;
         stored.Count -= _deliveries.Count;
         stored.InFlight = null;
@@ -252,9 +294,14 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             : message.IsRelayed() ? new(exchange.Id.Topic, message.RelayedFrom)
             : exchange.Id;
         headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, Topic).ToString()));
-        return new(entry.Key, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
+        return new(
+            entry.Key,
+            entry.SizeBytes,
+            message,
+            new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null)
+        );
     }
 
     /// <summary>A message of the outbox, with the record that its target gets.</summary>
-    private sealed record Delivery(StoreKey Key, ExchangeMessage Message, OutgoingRecord Record, string? Refusal = null);
+    private sealed record Delivery(StoreKey Key, int StoredBytes, ExchangeMessage Message, OutgoingRecord Record, string? Refusal = null);
 }

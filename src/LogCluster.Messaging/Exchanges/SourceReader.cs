@@ -33,6 +33,8 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     /// <summary>Why the source cannot be read; null while all goes well.</summary>
     public string? WaitReason { get; private set; }
 
+    public int MemoryBytes => _fetched?.Bytes?.Length ?? 0;
+
     private ExchangeState State => exchange.State;
 
     /// <summary>Routes the records that have been fetched, and fetches more. True if there is something to commit.</summary>
@@ -61,7 +63,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     private async Task FetchAsync(Sender? owner, Uuid topicId, long offset)
     {
         _isFetching = true;
-        var bytesMax = Math.Min(ExchangeContext.TurnBytes, services.Producer.Owners.BytesMax(owner, QuotaKeys.Consume));
+        var bytesMax = Math.Min(exchange.StepBytes, services.Producer.Owners.BytesMax(owner, QuotaKeys.Consume));
         var fetched = await services.Consumer.FetchAsync(_source, topicId, offset, new(State.SourceEpoch), bytesMax);
         await services.Producer.Owners.PayFetchedAsync(owner, fetched.Bytes?.Length ?? 0, () => steps.IsClosed);
         if (fetched.Bytes is null or [])
@@ -110,15 +112,18 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
 
     private bool TryRouteAll(in RecordBatchView batch)
     {
+        // Without it, a compressed backlog would grow many times on its way through the store.
+        exchange.Store.Blobs.Codec = batch.Header.Codec;
         using var records = new RecordReader(batch);
         while (records.MoveNext() && records.Current.Offset < _range.To)
         {
             if (records.Current.Offset < State.SourcePosition)
                 continue;
-            if (exchange.Store.UncommittedBytes >= ExchangeContext.TurnBytes)
+            if (exchange.Store.UncommittedBytes >= exchange.StepBytes)
                 return false;
             var message = ExchangeMessages.CopyOf(records.Current);
             message.IsCopy = true;
+            message.Codec = (sbyte)batch.Header.Codec;
             message.TimestampMs = records.Current.TimestampMs;
             message.DueMs = exchange.WallClockMs;
             dispatcher.Route(message);

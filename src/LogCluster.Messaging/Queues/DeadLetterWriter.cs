@@ -107,7 +107,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             return null;
         }
         var records = new List<OutgoingRecord>();
-        var room = Math.Min(Math.Min(target!.BatchBytesMax, ShipmentBytesMax), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
+        var affordable = Math.Min(ShipmentBytesMax, services.Runtime.Budgets.Queues.FreeBytes / 16);
+        var room = Math.Min(Math.Min(target!.BatchBytesMax, affordable), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
         foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
         {
             room -= record.SizeBytesMax;
@@ -117,6 +118,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             records.Add(record);
         }
         _letters = letters[..records.Count];
+        queue.ShipmentBytes = 2 * records.Sum(record => record.SizeBytesMax);
         return new(target.Topic.Id, [new(queue.Key.Partition.Partition % target.Topic.Partitions.Count, records)]);
     }
 
@@ -147,6 +149,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         var arrived = refused.Count == 0 ? _letters : [];
         foreach (var (loss, count) in arrived.Where(letter => letter.BodyLoss != NoLoss).CountBy(letter => (LossReason)letter.BodyLoss))
             queue.Group.OnLost(loss, count);
+        _letters = [];
         Archive(arrived, haveDeadLetters: true);
     }
 

@@ -105,6 +105,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The dead letters that may be on their way, sent by this leader or a former one.</summary>
     public QueueNotes.StoredShipment? InFlight { get; private set; }
 
+    /// <summary>The memory of those dead letters, as records and as a batch.</summary>
+    public int ShipmentBytes { get; set; }
+
     /// <summary>Advances as long as there are dead letters to ship.</summary>
     public OffsetMonitor DeadLettersPending { get; } = new(services.Time);
 
@@ -442,7 +445,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             if (shape != (window.AvailableCount, window.AcquiredCount))
                 Wake();
             var result = use(window);
-            _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes);
+            _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
             if (_hasWaitingFetches && window.AvailableCount > 0 && window.AcquiredCount < window.Settings.LocksMax)
             {
                 _hasWaitingFetches = false;

@@ -17,7 +17,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     /// <summary>The same share partitions by their keys, so that a fetch finds an open one without the lock.</summary>
     private readonly ConcurrentDictionary<ShareKey, SharePartition> _byKey = new();
     private bool _isStopped;
-    private bool _isWatching;
+    private Task? _watch;
 
     internal List<SharePartition> All
     {
@@ -60,9 +60,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             _byKey[key] = queue;
             Run(queue, queue.RunAsync);
             Run(queue, new DeadLetterWriter(queue, services).RunAsync);
-            if (!_isWatching)
-                _ = services.Runtime.Loops.RunAsync("watch of queues", WatchAsync);
-            _isWatching = true;
+            _watch ??= services.Runtime.Loops.RunAsync("watch of queues", WatchAsync);
             return queue;
         }
     }

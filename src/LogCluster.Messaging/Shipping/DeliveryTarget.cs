@@ -46,6 +46,15 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             : (record, "needs a larger max.message.bytes");
     }
 
+    /// <summary>Has the batch that begins with this record compressed, unless the topic does that, or the record could outgrow it.</summary>
+    public OutgoingRecord Compress(OutgoingRecord record, CompressionCodec codec) =>
+        Settings.Validation.Codec is null && record.SizeBytesMax <= BatchBytesMax / 2 && CodecSupport.FindProblem(codec) is null
+            ? record with
+            {
+                Codec = codec,
+            }
+            : record;
+
     /// <summary>The first codec with which the record fits a batch of its own. Every consumer reads gzip, but zstd finds more.</summary>
     private CompressionCodec? FindCodec(OutgoingRecord record)
     {

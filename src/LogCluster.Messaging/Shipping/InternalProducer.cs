@@ -100,7 +100,7 @@ public sealed record OutgoingRecord(
     /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
     private const int OverheadBytes = 30;
 
-    /// <summary>Set for a record that fits its target only when it is compressed. Such a record travels alone.</summary>
+    /// <summary>The codec of the batch that begins with it. A record that fits its target only compressed travels alone.</summary>
     public CompressionCodec Codec { get; init; }
 
     public int SizeBytesMax =>

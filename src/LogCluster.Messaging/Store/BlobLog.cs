@@ -16,15 +16,26 @@ namespace LogCluster.Messaging.Store;
 /// offset 40: [-1 | first bytes]   offset 42: [40 | more bytes]   offset 43: [42 | last bytes]   address: 43
 /// </code>
 /// </summary>
-public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache cache, TimeProvider time)
+/// <param name="cache">The decoded pages and indexes of all stores of the node, by address.</param>
+public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCache<(BlobLog, long), object> cache, TimeProvider time)
 {
     public const long NoAddress = -1;
+
+    /// <summary>The memory of a decoded entry beside its value.</summary>
+    private const int EntryBytes = 72;
+    private const int CompressedBytesMin = 1 << 10;
 
     private static int FragmentBytesMax => Knob.Of(256 << 10, min: 256);
 
     public long StartOffset => partition.Log.LogStartOffset;
 
     public long EndOffset => partition.Log.LogEndOffset;
+
+    /// <summary>The number of records that it has appended.</summary>
+    public long AppendedCount { get; private set; }
+
+    /// <summary>Compresses the next fragments, unless they are small.</summary>
+    public CompressionCodec Codec { get; set; }
 
     public long Append<T>(T message)
         where T : class, IMessage<T>
@@ -41,12 +52,17 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
             BinaryPrimitives.WriteInt64BigEndian(value.Span, address);
             blob[..size].CopyTo(value.Span[sizeof(long)..]);
             blob = blob[size..];
-            using var batch = new RecordBatchBuilder { IsControl = true };
+            using var batch = new RecordBatchBuilder
+            {
+                IsControl = true,
+                Codec = size < CompressedBytesMin ? CompressionCodec.None : Codec,
+            };
             var key = new ControlRecordKey(
                 message is StoreRoot && blob.IsEmpty ? ControlRecordType.StoreRoot : ControlRecordType.StoreFragment
             );
             batch.Append(time.WallClockMs(), key.ToArray(), new NullableBytes(value.Span));
             address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log takes no appends");
+            AppendedCount++;
         }
 
         return address;
@@ -56,18 +72,23 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
     public T ReadCached<T>(long address)
         where T : class, IMessage<T>
     {
-        if (cache.Find(this, address) is T known)
+        if (cache.Find((this, address)) is T known)
             return known;
-        var (blob, sizeBytes) = Read<T>(address) ?? throw new IOException($"its state at offset {address} is deleted");
-        cache.Add(this, address, blob, sizeBytes);
+        var (blob, sizeBytes, _) = Read<T>(address) ?? throw new IOException($"its state at offset {address} is deleted");
+        var entryCount = (blob as StorePage)?.Entries.Count ?? (blob as StoreIndex)!.Pages.Count;
+        cache.Set((this, address), blob, sizeBytes + (EntryBytes * entryCount));
         return blob;
     }
 
+    /// <summary>Drops a page that nobody will read again. In the cache it would survive collections, and so prolong their pauses.</summary>
+    public void Evict(long address) => cache.Remove((this, address));
+
     /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>
-    public (T Blob, int SizeBytes)? Read<T>(long address)
+    public (T Blob, int SizeBytes, long FirstOffset)? Read<T>(long address)
         where T : class, IMessage<T>
     {
         var fragments = new Stack<byte[]>();
+        var firstOffset = address;
         for (var offset = address; offset != NoAddress; )
         {
             if (offset < StartOffset)
@@ -78,13 +99,15 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
             if (TypeOf(cursor.View) is not (ControlRecordType.StoreFragment or ControlRecordType.StoreRoot))
                 throw Damaged(offset);
             using var records = new RecordReader(cursor.View);
-            _ = records.MoveNext();
+            if (!records.MoveNext())
+                throw Damaged(offset);
+            firstOffset = offset;
             offset = BinaryPrimitives.ReadInt64BigEndian(records.Current.Value.Span);
             fragments.Push(records.Current.Value.Span[sizeof(long)..].ToArray());
         }
 
         var bytes = fragments.Aggregate((joined, next) => [.. joined, .. next]);
-        return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length);
+        return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
     }
 
     /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>
@@ -124,44 +147,4 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BlobCache ca
             partition.Faults.ReportDamage(offset);
         return new($"its log is damaged at offset {offset}");
     }
-}
-
-/// <summary>The decoded pages and indexes of all stores of a node. The one that was used longest ago leaves first. Thread-safe.</summary>
-public sealed class BlobCache
-{
-    private readonly Lock _lock = new();
-    private readonly LinkedList<Cached> _byUse = [];
-    private readonly Dictionary<(BlobLog, long), LinkedListNode<Cached>> _byAddress = [];
-    private long _sizeBytes;
-
-    private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
-
-    public object? Find(BlobLog log, long address)
-    {
-        lock (_lock)
-        {
-            if (!_byAddress.TryGetValue((log, address), out var cached))
-                return null;
-            _byUse.Remove(cached);
-            _byUse.AddLast(cached);
-            return cached.Value.Blob;
-        }
-    }
-
-    public void Add(BlobLog log, long address, object blob, int encodedBytes)
-    {
-        const int ObjectBytes = 72;
-        var sizeBytes = encodedBytes + (ObjectBytes * ((blob as StorePage)?.Entries.Count ?? ((StoreIndex)blob).Pages.Count));
-        lock (_lock)
-        {
-            _byAddress.Add((log, address), _byUse.AddLast(new Cached((log, address), blob, sizeBytes)));
-            for (_sizeBytes += sizeBytes; _sizeBytes > CacheBytesMax; _byUse.RemoveFirst())
-            {
-                _byAddress.Remove(_byUse.First!.Value.Key);
-                _sizeBytes -= _byUse.First.Value.SizeBytes;
-            }
-        }
-    }
-
-    private sealed record Cached((BlobLog, long) Key, object Blob, int SizeBytes);
 }

@@ -23,12 +23,17 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 
     private static int TableBytes => Knob.Of(2 << 20, min: 256);
 
+    private StoreKey? _firstKey;
+
     public StoreRoot.Run Stored => stored;
 
     public bool IsEmpty => stored.Tables.Count == 0;
 
     /// <summary>Entries from this key on may be appended.</summary>
     public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next() : Floor;
+
+    /// <summary>Its smallest key; null if it is empty. It remembers that, so a run costs no read until its time has come.</summary>
+    public StoreKey? FirstKey => _firstKey ??= Range(StoreKey.Min, StoreKey.Max).Select(entry => (StoreKey?)entry.Key).FirstOrDefault();
 
     private StoreKey Floor => new(stored.FloorHigh, stored.FloorLow);
 
@@ -46,14 +51,19 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 
     public void TrimThrough(StoreKey key)
     {
+        if (key >= _firstKey)
+            _firstKey = null;
         if (key >= Floor)
             (stored.FloorHigh, stored.FloorLow) = key.Next();
         stored.Tables.RemoveRange(0, CountBelow(stored.Tables, Floor, LastOf));
     }
 
     /// <summary>The entries between two keys, inclusive. If their high halves are equal, the filters save most reads.</summary>
-    public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to)
+    /// <param name="evicts">Each page that it has read to its end leaves the cache.</param>
+    public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to, bool evicts = false)
     {
+        if (to < _firstKey)
+            yield break;
         from = from < Floor ? Floor : from;
         for (var t = CountBelow(stored.Tables, from, LastOf); t < stored.Tables.Count && from <= to; t++)
         {
@@ -69,6 +79,8 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
                         yield break;
                     yield return new(KeyOf(entries[e]), entries[e].Value);
                 }
+                if (evicts)
+                    blobs.Evict(index.Pages[p].Address);
             }
         }
     }
@@ -81,41 +93,53 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
         foreach (var table in StoreEntry.Split(entries, TableBytes))
         {
             Invariant.Check(table[0].Key >= End);
-            var index = new StoreIndex { Filter = hasFilter ? FilterOf(table) : default };
+            if (IsEmpty)
+                _firstKey = table[0].Key;
             var firstOffset = blobs.EndOffset;
-            foreach (var some in StoreEntry.Split(table, PageBytes))
-            {
-                var page = new StorePage
-                {
-                    Entries = some.ConvertAll(entry => new StorePage.Entry
-                    {
-                        High = entry.Key.High,
-                        Low = entry.Key.Low,
-                        Value = entry.Value,
-                    }),
-                };
-                index.Pages.Add(
-                    new()
-                    {
-                        LastHigh = some[^1].Key.High,
-                        LastLow = some[^1].Key.Low,
-                        Address = blobs.Append(page),
-                    }
-                );
-            }
+            var index = new StoreIndex { Filter = hasFilter ? FilterOf(table) : default, Pages = WritePages(blobs, table) };
+            stored.Tables.Add(WriteIndex(blobs, index, firstOffset, table.Sum(entry => entry.SizeBytes)));
+        }
+    }
 
-            stored.Tables.Add(
+    /// <summary>Appends ascending entries to the log, and returns their part of an index.</summary>
+    public static List<StoreIndex.Page> WritePages(BlobLog blobs, List<StoreEntry> entries)
+    {
+        var pages = new List<StoreIndex.Page>();
+        foreach (var some in StoreEntry.Split(entries, PageBytes))
+        {
+            var page = new StorePage
+            {
+                Entries = some.ConvertAll(entry => new StorePage.Entry
+                {
+                    High = entry.Key.High,
+                    Low = entry.Key.Low,
+                    Value = entry.Value,
+                }),
+            };
+            pages.Add(
                 new()
                 {
-                    LastHigh = table[^1].Key.High,
-                    LastLow = table[^1].Key.Low,
-                    FirstOffset = firstOffset,
-                    IndexAddress = blobs.Append(index),
-                    SizeBytes = table.Sum(entry => entry.SizeBytes),
+                    LastHigh = some[^1].Key.High,
+                    LastLow = some[^1].Key.Low,
+                    Address = blobs.Append(page),
                 }
             );
         }
+
+        return pages;
     }
+
+    /// <summary>Completes a table.</summary>
+    /// <param name="firstOffset">None of its pages begins below it.</param>
+    public static StoreRoot.Table WriteIndex(BlobLog blobs, StoreIndex index, long firstOffset, int sizeBytes) =>
+        new()
+        {
+            LastHigh = index.Pages[^1].LastHigh,
+            LastLow = index.Pages[^1].LastLow,
+            FirstOffset = firstOffset,
+            IndexAddress = blobs.Append(index),
+            SizeBytes = sizeBytes,
+        };
 
     private static byte[] FilterOf(List<StoreEntry> table)
     {

@@ -28,11 +28,18 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     /// <summary>The part of the tree that is in the log, oldest run first.</summary>
     public List<SortedRun> Runs { get; } = [];
 
+    public string Name => name;
+
     public bool IsMerging => _merges.Count > 0;
+
+    public int TableCount => Runs.Sum(run => run.Stored.Tables.Count);
+
+    /// <summary>The smallest key, which may be that of a tombstone; null without any.</summary>
+    public StoreKey? FirstKey => Runs.Select(run => run.FirstKey).Append(_memtable.Count > 0 ? _memtable.Min.Key : null).Min();
 
     private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
 
-    public void Put(StoreKey key, byte[] value) => Change(key, value);
+    public void Put(StoreKey key, ReadOnlyMemory<byte> value) => Change(key, value);
 
     public void Delete(StoreKey key) => Change(key, value: null);
 
@@ -41,6 +48,10 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
 
     /// <summary>All entries in the order of their keys. Tombstones are among them, so that a caller can limit its work.</summary>
     public IEnumerable<StoreEntry> All() => Runs.Count == 0 ? _memtable : Range(StoreKey.Min, StoreKey.Max);
+
+    /// <summary>The entries up to this key, inclusive, for a caller that trims them next.</summary>
+    public IEnumerable<StoreEntry> Through(StoreKey key) =>
+        Runs.Count == 0 ? _memtable.TakeWhile(entry => entry.Key <= key) : Range(StoreKey.Min, key, evicts: true);
 
     public IEnumerable<StoreEntry> WithHigh(long high) =>
         Range(new(high, long.MinValue), new(high, long.MaxValue)).Where(entry => entry.Value is not null);
@@ -74,13 +85,21 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         _memtable.RemoveWhere(entry => entry.Value is null && rules.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
         if (_memtable.Count > 0)
         {
-            if (Runs is not [.., var last] || IsInput(last) || _memtable.Min.Key < last.End)
-                Runs.Add(SortedRun.Create(blobs, name, level: 0));
-            Runs[^1].Append(_memtable, IsHashed);
+            RunFor(_memtable.Min.Key).Append(_memtable, IsHashed);
             _memtable.Clear();
         }
 
         BeginMerges();
+    }
+
+    /// <summary>Adds tables that are written already. Their keys must be new, and the floor must be the first of them.</summary>
+    public void Adopt(StoreRoot.Run run) => RunFor(new(run.FloorHigh, run.FloorLow)).Stored.Tables.AddRange(run.Tables);
+
+    private SortedRun RunFor(StoreKey firstKey)
+    {
+        if (Runs is not [.., var last] || IsInput(last) || firstKey < last.End)
+            Runs.Add(SortedRun.Create(blobs, name, level: 0));
+        return Runs[^1];
     }
 
     private void BeginMerges()
@@ -107,7 +126,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         var at = Runs.IndexOf(merge.Inputs[0]);
         // The output takes the place of its inputs, which keeps the order of ages only if they are neighbours.
         Invariant.Check(at >= 0 && Runs[at + merge.Inputs.Count - 1] == merge.Inputs[^1]);
-        var table = SortedRun.TakeTable(StoreEntry.Merge(NewestFirst(merge.Inputs, merge.Next, StoreKey.Max)));
+        var table = SortedRun.TakeTable(StoreEntry.Merge(NewestFirst(merge.Inputs, merge.Next, StoreKey.Max, evicts: true)));
         if (table.Count > 0)
         {
             merge.Output.Append(
@@ -140,11 +159,12 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
             changes.Add(change);
     }
 
-    private IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to) =>
-        StoreEntry.Merge(NewestFirst(Runs, from, to).Prepend(_memtable.GetViewBetween(new(from, null), new(to, null))));
+    /// <summary>The entries and tombstones between two keys, inclusive.</summary>
+    public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to, bool evicts = false) =>
+        StoreEntry.Merge(NewestFirst(Runs, from, to, evicts).Prepend(_memtable.GetViewBetween(new(from, null), new(to, null))));
 
-    private static IEnumerable<IEnumerable<StoreEntry>> NewestFirst(IEnumerable<SortedRun> runs, StoreKey from, StoreKey to) =>
-        runs.Reverse().Select(run => run.Range(from, to));
+    private static IEnumerable<IEnumerable<StoreEntry>> NewestFirst(IEnumerable<SortedRun> runs, StoreKey from, StoreKey to, bool evicts) =>
+        runs.Reverse().Select(run => run.Range(from, to, evicts));
 
     private bool IsInput(SortedRun run) => _merges.Exists(merge => merge.Inputs.Contains(run));
 

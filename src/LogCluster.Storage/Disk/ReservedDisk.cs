@@ -1,9 +1,12 @@
+using LogCluster.Records;
+
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
 /// A disk whose last <paramref name="reservedBytes"/> are not for records of clients (<c>logcluster.disk.reserved.bytes</c>). Below that it
 /// counts as full: an append to a segment fails with ENOSPC before it writes anything. Metadata, internal topics, indexes and checkpoints
-/// use the reserve, so the node goes on and can make room. Thread-safe.
+/// use the reserve, so the node goes on and can make room. Control batches may use half of it: an exchange has to move its pending
+/// messages before retention can delete the others. Thread-safe.
 /// </summary>
 public sealed class ReservedDisk(IDisk disk, long reservedBytes) : ForwardingDisk(disk)
 {
@@ -24,11 +27,19 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes) : ForwardingDis
     /// <summary>Returns the free bytes of the disk without the reserve.</summary>
     public override long GetFreeBytes(string directory) => Math.Max(0, Inner.GetFreeBytes(directory) - reservedBytes);
 
+    private bool FitsReserve(string directory, ReadOnlySpan<byte> batches)
+    {
+        var controlBytes = 0;
+        foreach (var batch in new RecordBatchEnumerator(batches))
+            controlBytes += batch.Header.IsControl ? batch.SizeBytes : 0;
+        return controlBytes == batches.Length && Inner.GetFreeBytes(directory) - controlBytes >= reservedBytes / 2;
+    }
+
     private sealed class ReservedFile(ReservedDisk owner, string directory, IDiskFile file) : ForwardingFile(file)
     {
         public override void Write(long offset, ReadOnlySpan<byte> source)
         {
-            if (owner.GetFreeBytes(directory) < source.Length)
+            if (owner.GetFreeBytes(directory) < source.Length && !owner.FitsReserve(directory, source))
                 throw new IOException($"Only the space of logcluster.disk.reserved.bytes is left for {directory}.", DiskFull.Code);
             base.Write(offset, source);
         }

@@ -78,7 +78,7 @@ public sealed class LogView
         Segments[segment].FirstTimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].CreatedMs;
 
     /// <summary>The base offset of the next segment, or the log end offset.</summary>
-    internal long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
+    public long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
 
     /// <summary>The index of the segment whose range contains the offset; -1 when all segments start above it.</summary>
     internal int IndexOf(long offset)

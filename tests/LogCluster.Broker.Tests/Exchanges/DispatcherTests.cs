@@ -61,7 +61,7 @@ public sealed class DispatcherTests
             Assert.Equal(model.Pending.Count(one => one is { IsPrepared: true, CheckCount: > CheckAttempts }), exchange.State.Abandoned);
         }
 
-        void Commit() => exchange.Store.Commit(VersionPrefix.Encode(exchange.State), storeCount: 1);
+        void Commit() => exchange.Store.Commit(VersionPrefix.Encode(exchange.State), long.MaxValue);
     }
 
     private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeRules rules, IOutboxes outboxes)
@@ -74,7 +74,10 @@ public sealed class DispatcherTests
             .Add("exchange.check.interval.ms", $"{CheckIntervalMs}")
             .Add("exchange.check.attempts", $"{CheckAttempts}");
         var instructions = new InstructionReader("x", ExchangeSettings.Of(new(NodeConfig.Defaults, overrides))!, 1, 1_000);
-        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), rules), instructions, log.Time) { Rules = rules };
+        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), rules), instructions, log.Memory, log.Time)
+        {
+            Rules = rules,
+        };
         var schedule = new MessageSchedule(exchange.Store, exchange.State);
         return (exchange, schedule, new(exchange, schedule, outboxes));
     }
@@ -135,7 +138,13 @@ public sealed class DispatcherTests
                 if (topic is not null)
                     Sent.Add((due.Offset, topic));
                 if (topic is null or "checks")
-                    _pending.Add(due with { AtMs = nowMs + CheckIntervalMs, CheckCount = due.CheckCount + 1 });
+                    _pending.Add(
+                        due with
+                        {
+                            AtMs = topic is null ? long.MaxValue : nowMs + CheckIntervalMs,
+                            CheckCount = due.CheckCount + 1,
+                        }
+                    );
             }
         }
 

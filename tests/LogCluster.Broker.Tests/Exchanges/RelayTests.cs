@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Rules;
 using LogCluster.Simulation.Queues;
@@ -55,10 +56,23 @@ public sealed class RelayTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Orders))]
-    public void Of_two_replacements_one_stays(int one, int other)
+    public void Of_two_replacements_the_later_one_stays(int one, int other)
     {
         Put(one, "first", "replace");
+        _node.Wait(0.001);
         Put(other, "second", "replace");
+        Assert.Equal(["second"], Arrived());
+    }
+
+    [Fact]
+    public void Of_two_replacements_whose_relays_cross_one_stays()
+    {
+        using var batch = new RecordBatchBuilder();
+        var bytes = TextRecord.Write(batch, _node.NowMs, [new("order", "v", ("x-message-id", "1"), (QueueHeaders.Action, "replace"))]);
+        var request = new ProduceRequest { Acks = 1, TopicData = [new() { Name = "x" }] };
+        foreach (var partition in Usual)
+            request.TopicData[0].PartitionData.Add(new() { Index = partition, Records = bytes });
+        _node.Call(request, version: 12);
         Assert.Single(Arrived());
     }
 

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Store;
 using LogCluster.Node.Replication;
 using LogCluster.Replication.InSync;
@@ -22,6 +23,8 @@ internal sealed class StoreLog : IDisposable
         _log = PartitionLog.Open(disk, "/x-0", new TopicPartition("x", 0), LogConfig.Default, new LogOpenOptions());
     }
 
+    public MemoryBudget Memory { get; } = new("exchanges", 1 << 30);
+
     public FakeTimeProvider Time { get; } = new();
 
     public Partition Partition { get; private set; } = null!;
@@ -34,7 +37,7 @@ internal sealed class StoreLog : IDisposable
         var epoch = new LeaderEpoch((Partition?.Leadership.Epoch.Value ?? 0) + 1);
         var context = new ReplicationContext(Self, Time, new ImageBrokers(Self));
         Partition = new(new Uuid(1), _log, PartitionSettings.Default, new(Self, epoch, 0, [Self], [Self]), context, _log.LogEndOffset);
-        return new(Partition, epoch, new BlobCache(), Time);
+        return new(Partition, epoch, new(Memory, Knob.Of(1 << 20, min: 1 << 10), Time), Time);
     }
 
     public void Dispose() => _log.Dispose();

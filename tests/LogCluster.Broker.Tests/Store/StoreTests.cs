@@ -23,6 +23,44 @@ public sealed class StoreTests
     [Fact]
     public void The_model_notices_a_store_that_forgets_trims() => Seeds.Catch(random => RunStore(random, new ForgetsTrims()));
 
+    [Fact]
+    public void Trees_that_share_entries_read_like_separate_queues() => Seeds.Pass(RunShared);
+
+    private static void RunShared(Random random)
+    {
+        using var log = new StoreLog();
+        var store = new LogStore(log.Lead(), new Right());
+        string[] names = ["a", "b", "c", "d"];
+        var models = names.ToDictionary(name => name, _ => Model.Empty, StringComparer.Ordinal);
+        for (var serial = 0; serial < 150; )
+        {
+            var trees = names.Where(_ => random.Next(4) > 0).Select(name => store.Tree(name)).ToArray();
+            for (var left = random.Next(4); left > 0; left--)
+            {
+                var (key, value) = (new StoreKey(serial++, 0), $"{serial}".PadRight(random.Next(600)));
+                store.PutShared(trees, key, Encoding.UTF8.GetBytes(value));
+                foreach (var tree in trees)
+                    models[tree.Name] = models[tree.Name].Add(key, value);
+            }
+
+            if (random.Next(3) == 0)
+                continue;
+            store.WriteShared();
+            var (trimmed, through) = (names[random.Next(3)], new StoreKey(serial - random.Next(1, 9), 0));
+            store.Tree(trimmed).TrimThrough(through);
+            models[trimmed] = models[trimmed].RemoveRange(models[trimmed].Keys.Where(key => key <= through));
+            if (random.Next(20) == 0)
+                store.RewriteBelow(store.Address);
+            store.Commit([], long.MaxValue);
+            log.Partition.DeleteBelow(store.NeededFromOffset);
+            if (random.Next(8) == 0)
+                store = new(log.Lead(), new Right());
+            Assert.False(store.IsIncomplete);
+            var read = names[random.Next(names.Length)];
+            AssertSame(random, models[read], store.Tree(read));
+        }
+    }
+
     private static void RunTree(Random random, StoreRules rules)
     {
         using var log = new StoreLog();
@@ -50,7 +88,7 @@ public sealed class StoreTests
             (Model Tree, byte[] State) next = (Change(random, store.Tree("t"), committed.Tree), [(byte)step]);
             if (random.Next(20) == 0)
                 store.RewriteBelow(endOffset);
-            store.Commit(next.State, storeCount: 1);
+            store.Commit(next.State, long.MaxValue);
             var isTorn = random.Next(15) == 0;
             if (!isTorn)
             {
@@ -62,6 +100,7 @@ public sealed class StoreTests
             {
                 store = new(log.Lead(isTorn ? random.NextInt64(endOffset, store.Address + 1) : null), rules);
                 Assert.False(store.IsIncomplete);
+                log.Partition.DeleteBelow(store.NeededFromOffset);
                 Assert.Equal(committed.State, store.LoadedState);
             }
 
@@ -97,6 +136,7 @@ public sealed class StoreTests
     private static void AssertSame(Random random, Model model, SortedTree tree)
     {
         var key = AnyKey(random);
+        Assert.Equal(tree.All().Select(entry => (StoreKey?)entry.Key).FirstOrDefault(), tree.FirstKey);
         Assert.Equal(model, Pairs(tree.All().Where(entry => entry.Value is not null)));
         Assert.Equal(model.Where(pair => pair.Key.High == key.High), Pairs(tree.WithHigh(key.High)));
         Assert.Equal(model.GetValueOrDefault(key), TextOf(tree.Find(key)));

@@ -1,0 +1,166 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Records;
+using LogCluster.Simulation.Disk;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Broker.Tests.Exchanges;
+
+/// <summary>An exchange costs memory, reads and disk in proportion to its work.</summary>
+public sealed class ExchangeCostTests : IDisposable
+{
+    private const int ReservedBytes = 4 << 20;
+
+    private static readonly string Kilobyte = new('x', 1_000);
+
+    private readonly MessageBroker _node = new(
+        ("connections.max.idle.ms", "3600000"),
+        ("log.initial.task.delay.ms", "0"),
+        ("logcluster.disk.reserved.bytes", $"{ReservedBytes}")
+    );
+
+    public ExchangeCostTests() => _node.Create("t");
+
+    private SimulatedDisk Disk => _node.Broker.Machine.Disk;
+
+    private long UsedBytes => _node.Meters.Read("logcluster.budget.taken", "exchanges");
+
+    [Fact]
+    public void Exchanges_with_scattered_delays_keep_their_budget_and_then_neither_tick_nor_read()
+    {
+        RestartWithBudget(1 << 20);
+        Create("empty", "t");
+        _node.Wait(60);
+        var alone = _node.CostOfWaiting(100);
+        var random = new Random(1);
+        for (var index = 0; index < 10; index++)
+        {
+            Create($"x{index}", "t");
+            _node.Produce($"x{index}", Many(300, _ => [("x-delay-ms", $"{random.Next(1_000_000, 1_100_000)}")]));
+            _node.Wait(0.1);
+            Assert.InRange(UsedBytes, 1, 1 << 20);
+        }
+
+        _node.Wait(70);
+        Assert.InRange(UsedBytes, 1, 250_000);
+        Assert.InRange(_node.CostOfWaiting(100).Events, 0, alone.Events + 50);
+        Assert.Equal(0, _node.CostOfWaiting(600).Reads);
+        _node.Wait(331);
+        Assert.Equal(3_000, _node.OffsetOf("t", -1));
+    }
+
+    [Fact]
+    public void Abandoned_messages_are_not_written_again_and_still_find_a_commit_or_a_dead_letter_topic()
+    {
+        _node.Create("checks");
+        Create("x", "t", ("exchange.check.topic", "checks"), ("exchange.check.attempts", "1"), ("exchange.check.interval.ms", "1000"));
+        _node.Produce("x", Many(200, index => [("x-message-id", $"{index}"), ("x-action", "prepare")]));
+        _node.Wait(40);
+        var before = BytesOf("x");
+        _node.Restart();
+        _node.Wait(100);
+        Assert.Equal(before, BytesOf("x"));
+        _node.Produce("x", new TextRecord("k", "", ("x-message-id", "7"), ("x-action", "commit")));
+        _node.Create("dead");
+        _node.Wait(30);
+        _node.Configure(ConfigResource.TopicType, "x", ("exchange.deadletter.topic", "dead"));
+        _node.Wait(1);
+        Assert.Equal((1, 199), (_node.Read("t").Count, _node.Read("dead").Count));
+    }
+
+    [Fact]
+    public void A_message_for_many_targets_is_stored_once_and_reaches_them_within_the_budget()
+    {
+        var targets = Enumerable.Range(0, 50).Select(index => $"t{index}").ToList();
+        var value = new string('x', 100_000);
+        Create("x", string.Join(',', targets));
+        targets[10..].ForEach(target => _node.Create(target));
+        RestartWithBudget(2 << 20);
+        var peakBytes = 0L;
+        Disk.Faults.Writing = _ => peakBytes = Math.Max(peakBytes, UsedBytes);
+        _node.Produce("x", new TextRecord("k", value));
+        _node.Wait(2);
+        Disk.Faults.Writing = null;
+        Assert.InRange(peakBytes, value.Length, 2 << 20);
+        _node.Restart();
+        targets[..10].ForEach(target => _node.Create(target));
+        _node.Wait(30);
+        Assert.All(targets, target => Assert.Equal(value, Assert.Single(_node.Read(target)).Value));
+        Assert.InRange(BytesOf("x"), 0, 3 * value.Length);
+    }
+
+    [Theory]
+    [InlineData(CompressionCodec.Gzip)]
+    [InlineData(CompressionCodec.Zstd)]
+    public void A_compressed_backlog_stays_compressed_in_the_exchange_and_in_its_target(CompressionCodec codec)
+    {
+        _node.Create("source");
+        var records = Many(2_000, index => [("number", $"{Math.Sqrt(index)} {Math.Cbrt(index)}")]);
+        var sourceBytes = _node.ProduceCompressed("source", codec, records);
+        Create("x", "late", ("exchange.source", "source:0-2000"));
+        _node.Wait(1);
+        _node.Restart();
+        _node.Create("late");
+        _node.Wait(30);
+        Assert.Equal(
+            records.Select(record => record["number"]),
+            _node.Read("late").Select(record => record["number"]),
+            StringComparer.Ordinal
+        );
+        Assert.InRange(BytesOf("x") + BytesOf("late"), 0, 4 * sourceBytes);
+    }
+
+    [Theory]
+    [InlineData(1 << 20, false)]
+    [InlineData(1 << 30, true)]
+    public void A_lower_retention_empties_an_exchange_that_has_filled_its_disk(int segmentBytes, bool restarts)
+    {
+        _node.Configure(ConfigResource.TopicType, "t", ("compression.type", "zstd"));
+        Create("x", "t", ("segment.bytes", $"{segmentBytes}"));
+        _node.Produce("x", new TextRecord("k", "pending", ("x-delay-ms", "200000")));
+        Disk.Faults.CapacityBytes = Disk.GetTotalBytes("/") - Disk.GetFreeBytes("/") + ReservedBytes + (12 << 20);
+        var accepted = Fill(200) + Fill(1);
+        var fullBytes = BytesOf("x");
+        if (restarts)
+            _node.Restart();
+        _node.Configure(ConfigResource.TopicType, "x", ("retention.ms", "1000"));
+        _node.Wait(30);
+        Assert.InRange(BytesOf("x"), 0, 1 << 20);
+        // The simulated disk does not count deleted files as free.
+        Disk.Faults.CapacityBytes += fullBytes;
+        _node.Wait(5);
+        Assert.Equal(accepted, _node.OffsetOf("t", -1));
+        _node.Produce("x", Many(200, _ => []));
+        _node.Wait(200);
+        Assert.Equal(accepted + 201, _node.OffsetOf("t", -1));
+        _node.Broker.Failures.RemoveAll(failure => failure.Contains("disk.reserved.bytes", StringComparison.Ordinal));
+
+        int Fill(int count)
+        {
+            var sum = 0;
+            for (; _node.TryProduce("x", Many(count, _ => [])).ErrorCode == ErrorCode.None; _node.Wait(0.01))
+                sum += count;
+            return sum;
+        }
+    }
+
+    public void Dispose() => _node.Dispose();
+
+    private static List<TextRecord> Many(int count, Func<int, (string, string)[]> headersOf) =>
+        [.. Enumerable.Range(0, count).Select(index => new TextRecord("k", Kilobyte, headersOf(index)))];
+
+    private void Create(string name, string bindings, params (string Key, string? Value)[] settings) =>
+        _node.Create(name, [("exchange.type", "fanout"), ("exchange.bindings", bindings), .. settings]);
+
+    private void RestartWithBudget(long bytes)
+    {
+        _node.Broker.Limits = new(MemoryBytes: 8 * bytes, OpenFilesMax: int.MaxValue);
+        _node.Restart(isClean: true);
+    }
+
+    private long BytesOf(string topic) =>
+        Disk.ListFiles($"/data/{topic}-0")
+            .Where(name => name.EndsWith(".log", StringComparison.Ordinal))
+            .Sum(name => Disk.Stat($"/data/{topic}-0/{name}").LengthBytes);
+}
