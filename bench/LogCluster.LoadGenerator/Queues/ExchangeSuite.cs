@@ -83,6 +83,8 @@ internal static class ExchangeSuite
         var other = new SteadyProducer(node.Bootstrap, new(200, Acks.All), _ => new("steady", 0));
         await Task.Delay(DelayMs);
         other.Forget();
+        if (NowMs > dueMs)
+            throw new TimeoutException("The burst was due before the exchange had read it. Is the machine busy?");
         await Task.Delay(TimeSpan.FromMilliseconds(dueMs - NowMs));
         var (quietMs, before) = (other.Latencies.At(0.99), node.CpuSeconds);
         other.Forget();

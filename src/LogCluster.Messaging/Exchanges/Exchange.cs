@@ -57,9 +57,6 @@ internal sealed class Exchange
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
 
-    /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
-    private long _purgedBytes;
-
     /// <param name="wake">Asks for another turn. Thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
@@ -72,6 +69,7 @@ internal sealed class Exchange
             Owners = services.Producer.Owners,
         };
         _memory = new(_context.Memory);
+        Retention = new(partition, store, State, services);
         _schedule = new(store, State);
         _steps = new(services.Time, wake);
         _outboxes = new(_context, _steps, services) { RelayRefused = message => _dispatcher!.Route(message) };
@@ -83,6 +81,8 @@ internal sealed class Exchange
             Recount();
         _outboxes.Busy.ForEach(outbox => outbox.StartShipping());
     }
+
+    public ExchangeRetention Retention { get; }
 
     public LogStore Store => _context.Store;
 
@@ -108,7 +108,7 @@ internal sealed class Exchange
         var endOffset = _partition.HighWatermark.Current;
         var position = State.Position;
         _context.MustCommit = false;
-        if (!hasSpace && HasExpiredUnread(endOffset))
+        if (!hasSpace && Retention.WaitsForReading)
             _context.MustCommit |= ReadSome();
         // Messages that were unroutable come before later ones.
         if (hasSpace && !_dispatcher.Reroute())
@@ -133,13 +133,9 @@ internal sealed class Exchange
         return mustCommit || hasStepped || State.Position > position;
     }
 
-    /// <summary>Unread records keep retention from deleting even the first segment.</summary>
-    private bool HasExpiredUnread(long endOffset) =>
-        _partition.Log.View.EndOffsetOf(0) > State.Position
-        && _partition.Log.Retention.FirstRetainedOffset(endOffset, _context.WallClockMs) > State.Position;
-
     private void Commit()
     {
+        Retention.FollowRoll();
         _outboxes.Busy.ForEach(outbox => outbox.NoteOwner());
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
         // A wrong state must not be stored: the next load then begins at the last sound one.
@@ -157,39 +153,6 @@ internal sealed class Exchange
         _steps.Close();
         _memory.Set(0);
         _outboxes.Shipments.Set(0);
-    }
-
-    /// <summary>Applies retention to all that is neither unread nor pending. Call it only when the last turn is replicated.</summary>
-    public void DeleteOldRecords()
-    {
-        var log = _partition.Log;
-        var retainedFrom = Math.Min(
-            State.Position,
-            log.Retention.FirstRetainedOffset(_partition.HighWatermark.Current, _context.WallClockMs)
-        );
-        var deletable = _context.Rules.DeletableBelow(retainedFrom, Store.NeededFromOffset);
-        if (deletable > log.LogStartOffset)
-        {
-            // The copies must be on the disk before their originals go.
-            log.Flush();
-            _ = _partition.DeleteBelow(deletable);
-        }
-
-        if (!Store.IsMerging)
-        {
-            State.RemovedBytes -= _purgedBytes;
-            _purgedBytes = 0;
-        }
-
-        // The store's tables hold back retention. Copying them is worth it once more than half of the log is garbage.
-        if (deletable >= retainedFrom || log.SizeBytes <= 2 * (Store.LiveBytes - State.RemovedBytes))
-            return;
-        // Copies in an expired segment would keep it on the disk.
-        if (retainedFrom == log.LogEndOffset)
-            log.Roll(_context.WallClockMs);
-        if (!Store.IsMerging)
-            _purgedBytes = State.RemovedBytes;
-        Store.RewriteBelow(retainedFrom);
     }
 
     /// <summary>Counts the pending messages, lists the first ones, and says why they wait.</summary>

@@ -33,6 +33,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private long _cleanedAt = services.Time.GetTimestamp();
     private long _workedAt;
 
+    /// <summary>The first needed offset as of a high watermark, which stands still while replicas are missing.</summary>
+    private (long HighWatermark, long Offset) _needed;
+
     public Partition Partition => partition;
 
     public LeaderEpoch Epoch => epoch;
@@ -118,6 +121,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Rules.WaitsForCommit;
         if (isReplicated)
             exchange.OnReplicated();
+        CleanWithoutReplicas();
         var sleep = isReplicated && partition.Producing.HasEnoughInSync ? RunTurn(exchange) : Tick;
         if (services.Time.GetElapsedTime(_reportedAt) >= Tick)
             Publish(Report(exchange, pendingMax: 0, id: ""));
@@ -131,7 +135,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         if (services.Time.GetElapsedTime(_cleanedAt) >= cleanInterval)
         {
             _cleanedAt = services.Time.GetTimestamp();
-            exchange.DeleteOldRecords();
+            exchange.Retention.DeleteOldRecords();
         }
 
         var idleTime = services.Time.GetElapsedTime(_workedAt);
@@ -163,9 +167,25 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         return report;
     }
 
+    /// <summary>Replicas with full disks leave the ISR, and come back only when the leader has deleted records.</summary>
+    private void CleanWithoutReplicas()
+    {
+        if (partition.Producing.HasEnoughInSync)
+            return;
+        ExchangeRetention.DeleteUnneeded(partition, services, () =>
+        {
+            var highWatermark = partition.HighWatermark.Current;
+            if (_needed.HighWatermark != highWatermark)
+                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(), highWatermark, services.Rules));
+            return _needed.Offset;
+        });
+    }
+
+    private BlobLog NewBlobLog() => new(partition, epoch, services.Cache, services.Time);
+
     private Exchange Load()
     {
-        var store = new LogStore(new BlobLog(partition, epoch, services.Cache, services.Time), services.Rules);
+        var store = new LogStore(NewBlobLog(), services.Rules);
         if (store.IsIncomplete)
             services.Runtime.Failures.Report(
                 FailureDomain.Partition,
@@ -207,7 +227,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private async Task WaitForHighWatermarkAsync(long offset)
     {
         for (_watch.Mark(); IsLeading && partition.HighWatermark.Current < offset; _watch.Mark())
+        {
+            CleanWithoutReplicas();
             await _watch.WaitAsync(Tick, wantsRecords: true);
+        }
     }
 
     private async Task<T> InTurnAsync<T>(Func<T> step)

@@ -149,7 +149,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return null;
 
         // A large message goes to many targets a few at a time.
-        _lacksMemory = MemoryOf(first) > MemoryBytesMin && all.Shipments.Bytes - _chargedBytes > exchange.Memory.FreeBytes;
+        var othersBytesMax = Math.Max(exchange.Memory.FreeBytes, exchange.Memory.LimitBytes / 16);
+        _lacksMemory = MemoryOf(first) > MemoryBytesMin && all.Shipments.Bytes - _chargedBytes > othersBytesMax;
         if (_lacksMemory)
         {
             (_first, _deliveries) = (null, []);

@@ -111,10 +111,10 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     }
 
     /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>
-    public long FindLastRoot()
+    public long FindLastRoot(long belowOffset)
     {
         var found = NoAddress;
-        var below = EndOffset;
+        var below = Math.Min(belowOffset, EndOffset);
         for (var step = 4L; found == NoAddress && below > StartOffset; step *= 2)
         {
             var from = Math.Max(StartOffset, below - step);

@@ -48,12 +48,13 @@ internal sealed class LogStore
     private long _countedBytes;
     private bool _wantsCheckpoint;
 
-    public LogStore(BlobLog blobs, StoreRules rules)
+    /// <param name="belowOffset">Ignores the commits from here on. Such a store is only for reading.</param>
+    public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;
         _rules = rules;
         _shared = new(blobs);
-        Address = blobs.FindLastRoot();
+        Address = blobs.FindLastRoot(belowOffset);
         NeededFromOffset = blobs.StartOffset;
         var roots = new Stack<StoreRoot>();
         var address = Address;
@@ -156,6 +157,7 @@ internal sealed class LogStore
     /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can go on.</summary>
     public void RewriteBelow(long offset)
     {
+        WriteShared();
         foreach (var tree in _trees.Values)
         {
             // Without the recent tombstones, the rewrite would copy entries that are deleted.

@@ -77,6 +77,9 @@ public sealed class LogView
     internal long OldestMsOf(int segment) =>
         Segments[segment].FirstTimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].CreatedMs;
 
+    /// <summary>The size of the segment with this offset and of all later ones, without the active one.</summary>
+    public long SealedBytesFrom(long offset) => Segments[Math.Max(0, IndexOf(offset))..^1].Sum(segment => (long)segment.SizeBytes);
+
     /// <summary>The base offset of the next segment, or the log end offset.</summary>
     public long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
 

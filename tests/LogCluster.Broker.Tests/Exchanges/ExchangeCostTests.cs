@@ -145,6 +145,52 @@ public sealed class ExchangeCostTests : IDisposable
         }
     }
 
+    [Fact]
+    public void Retention_frees_an_exchange_that_lacks_the_replicas_to_move_its_pending_message()
+    {
+        using var cluster = TestCluster.Combined(3);
+        var leader = 0;
+        cluster.Run(async () =>
+        {
+            await cluster.CreateReplicatedAsync("t");
+            leader = await cluster.CreateReplicatedAsync(
+                "x",
+                1,
+                ("exchange.type", "fanout"),
+                ("exchange.bindings", "t"),
+                ("segment.bytes", "1048576"),
+                ("retention.ms", "60000"),
+                ("min.insync.replicas", "3")
+            );
+            using var connection = await cluster.ConnectAsync(leader);
+            for (var round = 0; round < 10; round++)
+            {
+                using var batch = new RecordBatchBuilder();
+                var records = Many(200, index => round + index == 0 ? [("x-delay-ms", "100000")] : []);
+                Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("x", TextRecord.Write(batch, 0, records))).ErrorCode);
+                await cluster.Delay(TimeSpan.FromSeconds(1));
+            }
+        });
+        var follower = (leader % 3) + 1;
+        cluster.Kill(follower);
+        cluster.World.RunFor(TimeSpan.FromSeconds(70));
+        Assert.True(Fetch("x").LogStartOffset > 1_000);
+        cluster.Start(follower);
+        cluster.World.RunFor(TimeSpan.FromSeconds(30));
+        Assert.Equal(2_000, Fetch("t").HighWatermark);
+
+        (long LogStartOffset, long HighWatermark) Fetch(string topic)
+        {
+            (long, long) offsets = default;
+            cluster.Run(cluster.Image.Topics[topic].Partitions[0].Leader.Value, async connection =>
+            {
+                var fetched = (await connection.CallAsync(Requests.Fetch(12, topic, default, 2_000), version: 12)).Only();
+                offsets = (fetched.LogStartOffset, fetched.HighWatermark);
+            });
+            return offsets;
+        }
+    }
+
     public void Dispose() => _node.Dispose();
 
     private static List<TextRecord> Many(int count, Func<int, (string, string)[]> headersOf) =>
