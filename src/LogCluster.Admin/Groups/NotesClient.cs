@@ -26,6 +26,8 @@ public sealed class NotesClient(Cluster cluster)
         var unjudged = groups.Select(group => group.Group).ToList();
         while (unjudged.Count > 0)
         {
+            // A group that gets no result in this round, such as a single one, is asked for alone below.
+            unjudged.ForEach(group => found.Remove(group));
             var results = await cluster.Coordinators.TryForEachAsync(unjudged, (coordinator, names) =>
                 AskAsync(coordinator, names, withVerdicts: true)
             );

@@ -50,6 +50,11 @@ public sealed record AclFilter(
     /// <summary>A part has a number that this version does not know.</summary>
     public bool HasUnknown => !(IsKnown(Type) && IsKnown(Pattern) && IsKnown(Operation) && IsKnown(Permission));
 
+    /// <summary>At most one ACL can match.</summary>
+    public bool IsExact =>
+        this is { Type: not ResourceType.Any, Name: not null, Pattern: PatternType.Literal or PatternType.Prefixed }
+        && this is { Principal: not null, Host: not null, Operation: not AclOperation.Any, Permission: not PermissionType.Any };
+
     public static AclFilter Exactly(Acl acl) =>
         new(acl.Type, acl.Name, acl.Pattern, acl.Principal, acl.Host, acl.Operation, acl.Permission);
 

@@ -226,6 +226,26 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
         await BothWarnAsync("no longer log in", "users delete alice", "users/deletion?name=alice");
     }
 
+    [Fact]
+    public async Task The_deletion_of_one_ACL_takes_no_filter()
+    {
+        var filter = new
+        {
+            type = "Topic",
+            name = "t",
+            pattern = "Literal",
+            principal = "User:a",
+            host = "*",
+            operation = "Any",
+            permission = "Allow",
+        };
+        Assert.Contains(
+            "Nothing was deleted",
+            await _console.RefusalAsync(HttpMethod.Post, "acls/deletions", filter),
+            StringComparison.Ordinal
+        );
+    }
+
     /// <summary>Creates a topic and a group of one name. Partition 0 has ten old records, of which the group has read four.</summary>
     private async Task<string> NewGroupAsync()
     {

@@ -72,6 +72,7 @@ public sealed class VerdictTests
 
         Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict!.Partitions.Count));
         Assert.InRange(network.RequestCount - before - forOneRound, forOneRound + 2, forOneRound * 3);
+        Assert.Equal(500, (await admin.Notes.WithVerdictsAsync(groups[..11]))[^1]!.Verdict!.Partitions.Count);
     }
 
     [Fact]
