@@ -217,8 +217,10 @@ public sealed class BrokerNode(
 
     private async Task StartAsync(NodeSettings settings, CancellationToken stop)
     {
-        var runtime = _runtime = CreateRuntime();
+        var reserved = CreateDisk();
+        var runtime = _runtime = CreateRuntime(reserved);
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
+        reserved.KeepReserve();
         // The default of a container image is for new directories only.
         var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.ClusterId : null;
         // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces
@@ -289,15 +291,18 @@ public sealed class BrokerNode(
         quorum.ResignInBackground();
     }
 
-    private NodeRuntime CreateRuntime()
+    private ReservedDisk CreateDisk()
+    {
+        var metered = _metrics is null ? disk : new MeteredDisk(disk, _metrics.Flushes);
+        return new(new BoundedDisk(metered, Limits.LogFilesMax(config.LogOpenFilesMax)), config.DiskReservedBytes, time);
+    }
+
+    private NodeRuntime CreateRuntime(IDisk usable)
     {
         var budgets = NodeBudgets.From(config, Limits.MemoryBytes);
         var failures = new NodeFailures(time, Log, _metrics?.Failures, Probe.Failed);
         foreach (var domain in Enum.GetValues<FailureDomain>())
             failures.Expect(domain, "");
-        var metered = _metrics is null ? disk : new MeteredDisk(disk, _metrics.Flushes);
-        var bounded = new BoundedDisk(metered, Limits.LogFilesMax(config.LogOpenFilesMax));
-        var usable = config.DiskReservedBytes is > 0 and var reservedBytes ? new ReservedDisk(bounded, reservedBytes) : (IDisk)bounded;
         return new NodeRuntime(
             usable,
             network.WithReceiveBudget(budgets.FromLeaders),
@@ -337,7 +342,10 @@ public sealed class BrokerNode(
     {
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
             return null;
-        var table = new ApiTable(apis.ForController(controller), Authorizer, _metrics?.Requests);
+        var table = new ApiTable(apis.ForController(controller), Authorizer, _metrics?.Requests)
+        {
+            EntriesMax = runtime.Budgets.RequestEntriesMax,
+        };
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
             server.Listen(listener.Name, listener.Address);

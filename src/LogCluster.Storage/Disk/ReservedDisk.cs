@@ -1,46 +1,105 @@
-using LogCluster.Records;
-
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A disk whose last <paramref name="reservedBytes"/> are not for records of clients (<c>logcluster.disk.reserved.bytes</c>). Below that it
-/// counts as full: an append to a segment fails with ENOSPC before it writes anything. Metadata, internal topics, indexes and checkpoints
-/// use the reserve, so the node goes on and can make room. Control batches may use half of it: an exchange has to move its pending
-/// messages before retention can delete the others. Thread-safe.
+/// A disk whose last bytes are not for records of clients (<c>logcluster.disk.reserved.bytes</c>), so that the node goes on and can make
+/// room. A write that would take them fails with ENOSPC before it writes anything. Control batches may use half of the reserve,
+/// because an exchange has to move its pending messages before retention can delete the others. Internal topics, journals and compaction
+/// may use three quarters. The rest is for the metadata log, indexes and checkpoints. Thread-safe.
 /// </summary>
-public sealed class ReservedDisk(IDisk disk, long reservedBytes) : ForwardingDisk(disk)
+/// <param name="reservedBytes">Of each log directory. A negative number means 5 % of its disk, but at most 512 MiB.</param>
+public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider time) : ForwardingDisk(disk)
 {
-    private const string Segment = ".log";
+    private const long DefaultBytesMax = 512L << 20;
 
-    /// <summary>How the names of internal topics begin.</summary>
-    private const string Internal = "__";
+    private readonly Dictionary<string, FreeSpace> _byLogDirectory = new(StringComparer.Ordinal);
+    private volatile bool _isKept;
+
+    /// <summary>Begins to refuse writes. Until then recovery may use the reserve, because its records are acknowledged already.</summary>
+    public void KeepReserve() => _isKept = reservedBytes != 0;
 
     public override IDiskFile Open(string path, DiskOpen mode)
     {
         var file = Inner.Open(path, mode);
-        var directory = Path.GetDirectoryName(path)!;
-        var isOfClients =
-            path.EndsWith(Segment, StringComparison.Ordinal) && !Path.GetFileName(directory).StartsWith(Internal, StringComparison.Ordinal);
-        return isOfClients && mode != DiskOpen.ReadOnly ? new ReservedFile(this, directory, file) : file;
+        if (reservedBytes == 0 || mode == DiskOpen.ReadOnly || UseOf(path) is not var (logDirectory, isOfClients))
+            return file;
+        lock (_byLogDirectory)
+        {
+            if (!_byLogDirectory.TryGetValue(logDirectory, out var space))
+                _byLogDirectory[logDirectory] = space = new FreeSpace(this, logDirectory, time);
+            return new ReservedFile(space, isOfClients, file);
+        }
     }
 
     /// <summary>Returns the free bytes of the disk without the reserve.</summary>
-    public override long GetFreeBytes(string directory) => Math.Max(0, Inner.GetFreeBytes(directory) - reservedBytes);
+    public override long GetFreeBytes(string directory) => Math.Max(0, Inner.GetFreeBytes(directory) - ReserveOf(directory));
 
-    private bool FitsReserve(string directory, ReadOnlySpan<byte> batches)
+    private long ReserveOf(string directory) =>
+        reservedBytes >= 0 ? reservedBytes : Math.Min(Inner.GetTotalBytes(directory) / 20, DefaultBytesMax);
+
+    /// <summary>Null for a file that may use the whole reserve.</summary>
+    private static (string LogDirectory, bool IsOfClients)? UseOf(string path)
     {
-        var controlBytes = 0;
-        foreach (var batch in new RecordBatchEnumerator(batches))
-            controlBytes += batch.Header.IsControl ? batch.SizeBytes : 0;
-        return controlBytes == batches.Length && Inner.GetFreeBytes(directory) - controlBytes >= reservedBytes / 2;
+        var directory = Path.GetDirectoryName(path)!;
+        var name = Path.GetFileName(path);
+        if (name.StartsWith("journal-", StringComparison.Ordinal))
+            return (directory, false);
+        var partition = Path.GetFileName(directory);
+        if (!name.Contains(".log", StringComparison.Ordinal) || partition == "__cluster_metadata-0")
+            return null;
+        var isOfClients = name.EndsWith(".log", StringComparison.Ordinal) && !partition.StartsWith("__", StringComparison.Ordinal);
+        return (Path.GetDirectoryName(directory) ?? directory, isOfClients);
     }
 
-    private sealed class ReservedFile(ReservedDisk owner, string directory, IDiskFile file) : ForwardingFile(file)
+    /// <summary>
+    /// The free space of one log directory. To ask the system costs more than a small write. So each answer gives a credit, which later
+    /// writes use up. It is small and expires soon, because others write to the same disk.
+    /// </summary>
+    private sealed class FreeSpace(ReservedDisk owner, string directory, TimeProvider time)
+    {
+        private const int CreditMs = 1_000;
+
+        /// <summary>Even a write of one byte may take a new block.</summary>
+        private const int BlockBytes = 4_096;
+
+        private long _creditBytes;
+        private long _creditUntilMs;
+
+        public bool TryUse(ReadOnlySpan<byte> bytes, bool isOfClients)
+        {
+            if (!owner._isKept)
+                return true;
+            var monotonicMs = time.MonotonicMs();
+            var leftBytes = Interlocked.Add(ref _creditBytes, -(long)bytes.Length - BlockBytes);
+            if (leftBytes >= 0 && monotonicMs < Volatile.Read(ref _creditUntilMs))
+                return true;
+            var reserveBytes = owner.ReserveOf(directory);
+            var freeBytes = owner.Inner.GetFreeBytes(directory) - bytes.Length;
+            Volatile.Write(ref _creditBytes, Math.Min(freeBytes - reserveBytes, reserveBytes / 8));
+            Volatile.Write(ref _creditUntilMs, monotonicMs + CreditMs);
+            if (!isOfClients)
+                return freeBytes >= reserveBytes / 4;
+            return freeBytes >= reserveBytes || (freeBytes >= reserveBytes / 2 && AreControlBatches(bytes));
+        }
+
+        private static bool AreControlBatches(ReadOnlySpan<byte> batches)
+        {
+            var controlBytes = 0;
+            foreach (var batch in new RecordBatchEnumerator(batches))
+                controlBytes += batch.Header.IsControl ? batch.SizeBytes : 0;
+            return controlBytes == batches.Length;
+        }
+
+        public IOException Refusal() => new($"Only the space of logcluster.disk.reserved.bytes is left in {directory}.", DiskFull.Code);
+    }
+
+    private sealed class ReservedFile(FreeSpace space, bool isOfClients, IDiskFile file) : ForwardingFile(file)
     {
         public override void Write(long offset, ReadOnlySpan<byte> source)
         {
-            if (owner.GetFreeBytes(directory) < source.Length && !owner.FitsReserve(directory, source))
-                throw new IOException($"Only the space of logcluster.disk.reserved.bytes is left for {directory}.", DiskFull.Code);
+            var hasRoom = space.TryUse(source, isOfClients);
+            // A write inside the file takes no space.
+            if (!hasRoom && offset + source.Length > Length)
+                throw space.Refusal();
             base.Write(offset, source);
         }
     }

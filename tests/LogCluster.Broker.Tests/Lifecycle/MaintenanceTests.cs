@@ -82,6 +82,7 @@ public sealed class MaintenanceTests
             var disk = broker.Machine.Disk;
             var free = disk.GetFreeBytes("/") - 15_000_000;
             disk.Faults.CapacityBytes -= free;
+            await broker.Delay(TimeSpan.FromSeconds(1));
             Assert.Equal(ErrorCode.KafkaStorageError, (await connection.ProduceAsync("t", Batches.Of("b"))).ErrorCode);
             // Reads, the controller and the groups go on.
             Assert.Equal(["a"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
@@ -94,6 +95,34 @@ public sealed class MaintenanceTests
         });
         Assert.Single(broker.Log, entry => entry.EventId == EventIds.DirectoryFull);
         Assert.Single(broker.Log, entry => entry.EventId == EventIds.DirectoryHasSpace);
+        broker.Failures.Clear();
+    }
+
+    [Fact]
+    public void By_default_neither_records_nor_commits_take_the_last_space_of_the_metadata_log()
+    {
+        using var broker = new TestBroker(("offsets.topic.num.partitions", "1"));
+        broker.Machine.Disk.Faults.CapacityBytes = 10_000_000;
+        broker.Run(async connection =>
+        {
+            var topicId = await connection.CreateTopicAsync("t");
+            await connection.FindCoordinatorAsync("g");
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            for (var i = 0; i < 1_000; i++)
+                await connection.ProduceAsync("t", Batches.OfSize(10_000));
+            Assert.InRange(broker.Machine.Disk.GetFreeBytes("/"), 450_000, 520_000);
+
+            var commit = new OffsetCommitRequest
+            {
+                GroupId = "g",
+                GenerationIdOrMemberEpoch = -1,
+                Topics = [new() { TopicId = topicId, Partitions = [new() { CommittedMetadata = new string('x', 4_000) }] }],
+            };
+            for (var i = 0; i < 150; i++)
+                await connection.CallAsync(commit, version: 10);
+            Assert.InRange(broker.Machine.Disk.GetFreeBytes("/"), 100_000, 130_000);
+            await connection.DeleteTopicAsync("t");
+        });
         broker.Failures.Clear();
     }
 

@@ -62,6 +62,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
                 ("listeners", $"PLAINTEXT://:{Port}"),
                 ("log.dirs", DataDirectory),
                 ("auto.create.topics.enable", "false"),
+                // Without a reserve, a full disk fails in the middle of a write, which is harder.
+                ("logcluster.disk.reserved.bytes", "0"),
                 .. ShortIntervals,
                 .. settings,
             ]),
