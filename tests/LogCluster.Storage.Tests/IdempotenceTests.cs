@@ -160,6 +160,27 @@ public sealed class IdempotenceTests
         Assert.Equal(1, _test.Log.RemoveExpiredProducers(_test.NowMs + 24 * 3600 * 1000));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1_000)]
+    public void Newer_snapshots_neither_extend_nor_shorten_the_life_of_an_idle_producer(int recordAgeHours)
+    {
+        const long HourMs = 3_600_000;
+        _test.Append(TestBatch.Of(1, "v", _test.NowMs - (recordAgeHours * HourMs), 7, 0, 0));
+        for (var restarts = 0; restarts < 3; restarts++)
+        {
+            Assert.Equal(0, _test.Log.RemoveExpiredProducers(_test.NowMs));
+            _test.NowMs += 10 * HourMs;
+            Append(restarts, producerId: 1);
+            _test.Log.Roll(_test.NowMs);
+            _test.Log.Flush();
+            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        }
+
+        Assert.Equal(1, _test.Log.RemoveExpiredProducers(_test.NowMs));
+        Assert.Null(_test.Log.FindProducer(7));
+    }
+
     [Fact]
     public void An_idle_producer_expires_unless_it_has_an_open_transaction()
     {

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Transactions;
 /// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas. Our own tagged
 /// fields ask the leader of an exchange for its report.
 /// </summary>
-public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTable exchanges, MetadataCache metadata)
+public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTable exchanges, MetadataCache metadata, TimeProvider time)
     : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
     protected override Admission Authorize(DescribeProducersRequest request, RequestContext context) =>
@@ -93,7 +93,8 @@ public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTab
             : partition.Reading.Check(LeaderEpoch.None, alsoFollower: true);
         if (error != ErrorCode.None)
             return new() { PartitionIndex = index, ErrorCode = error };
-        return new() { PartitionIndex = index, ActiveProducers = [.. partition!.Log.GetProducers().Select(Describe)] };
+        var active = partition!.Log.GetActiveProducers(time.WallClockMs());
+        return new() { PartitionIndex = index, ActiveProducers = [.. active.Select(Describe)] };
     }
 
     private static DescribeProducersResponse.ProducerState Describe(ProducerState producer) =>

@@ -276,7 +276,14 @@ public sealed class PartitionLog : IDisposable
             _local.ForgetTransactionsBelow(highWatermark);
     }
 
-    /// <summary>The state of all known producers, by producer id (DescribeProducers).</summary>
+    /// <summary>
+    /// The producers that have not expired (DescribeProducers). After a start the log keeps the others for up to an hour, only to recognise
+    /// their retries.
+    /// </summary>
+    public IEnumerable<ProducerState> GetActiveProducers(long wallClockMs) =>
+        GetProducers().Where(producer => !producer.IsExpired(wallClockMs, Config.ProducerIdExpirationMs));
+
+    /// <summary>The state of all known producers, by producer id.</summary>
     public IReadOnlyList<ProducerState> GetProducers()
     {
         lock (_local.Sync)

@@ -9,6 +9,12 @@ namespace LogCluster.Storage.Producers;
 /// </summary>
 public static class ProducerSnapshot
 {
+    /// <summary>
+    /// The format has one time for a producer, from which it expires after a start. That is the timestamp of its last batch, as in Kafka.
+    /// But if the batch was older than this when it arrived, it is the time of arrival.
+    /// </summary>
+    internal const int TimestampAgeMsMax = 60_000;
+
     private const short Version = 1;
     private const int CrcAt = 2;
     private const int CrcCoveredFrom = 6;
@@ -27,7 +33,7 @@ public static class ProducerSnapshot
             writer.WriteInt32(state.LastSequence);
             writer.WriteInt64(state.LastOffset);
             writer.WriteInt32(state.LastBatch?.OffsetDelta ?? 0);
-            writer.WriteInt64(state.LastTimestampMs);
+            writer.WriteInt64(state.LastSeenMs - TimestampAgeMsMax > state.LastTimestampMs ? state.LastSeenMs : state.LastTimestampMs);
             writer.WriteInt32(state.CoordinatorEpoch);
             writer.WriteInt64(state.TransactionFirstOffset ?? -1);
         }

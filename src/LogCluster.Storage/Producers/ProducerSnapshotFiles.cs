@@ -50,9 +50,10 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
             if (TryRead(offset) is not { } producers)
                 continue;
 
-            // The snapshot does not tell when each producer was last seen, but it was before the snapshot was written.
+            // A producer was last seen soon after its time in the snapshot, and before the snapshot was written.
             var writtenMs = disk.Stat(PathOf(offset)).LastModifiedMs;
-            producers.ForEach(state => state.LastSeenMs = writtenMs);
+            foreach (var state in producers)
+                state.LastSeenMs = Math.Min(writtenMs, state.LastTimestampMs + ProducerSnapshot.TimestampAgeMsMax);
             return (offset, producers);
         }
 

@@ -65,6 +65,10 @@ public sealed class ProducerState
         }
     }
 
+    /// <summary>True if the producer has no open transaction, and has been idle for <c>producer.id.expiration.ms</c>.</summary>
+    public bool IsExpired(long wallClockMs, int expirationMs) =>
+        TransactionFirstOffset is null && wallClockMs - Math.Max(LastSeenMs, LastTimestampMs) >= expirationMs;
+
     internal ProducerState Clone() => (ProducerState)MemberwiseClone();
 
     /// <summary>The known batch with the same epoch and sequences.</summary>

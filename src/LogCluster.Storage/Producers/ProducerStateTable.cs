@@ -122,10 +122,7 @@ internal sealed class ProducerStateTable
     /// <summary>Removes producers that were idle for <c>producer.id.expiration.ms</c> and have no open transaction.</summary>
     public int RemoveExpired(long wallClockMs, int expirationMs)
     {
-        bool IsExpired(ProducerState state) =>
-            state.TransactionFirstOffset is null && wallClockMs - Math.Max(state.LastSeenMs, state.LastTimestampMs) >= expirationMs;
-
-        var expired = _producers is null ? [] : _producers.Values.Where(IsExpired).ToList();
+        var expired = _producers is null ? [] : _producers.Values.Where(state => state.IsExpired(wallClockMs, expirationMs)).ToList();
         foreach (var state in expired)
             _producers!.Remove(state.ProducerId);
         return expired.Count;
