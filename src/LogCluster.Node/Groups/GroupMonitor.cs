@@ -19,6 +19,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
+    private readonly SamplingTurns _turns = new();
     private readonly LagHistory _lags = new();
     private readonly WallClockWatch _wallClock = new(time);
     private readonly OffsetMonitor _stop = new(time);
@@ -98,29 +99,40 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
         )
         {
             if (await groups.ListGroupsAsync(new()) is { ErrorCode: ErrorCode.None } listed)
-                await JudgeAsync(listed.Groups.ConvertAll(group => group.GroupId), sampler);
+                await JudgeAsync(listed, sampler);
         }
     }
 
     public void Stop() => _stop.Close();
 
-    private async Task JudgeAsync(List<string> groupIds, GroupSampler sampler)
+    private async Task JudgeAsync(ListGroupsResponse listed, GroupSampler sampler)
     {
+        var groupIds = listed.Groups.ConvertAll(group => group.GroupId);
         lock (_lock)
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
         _lags.KeepOnly(groupIds);
-        var verdicts = new List<(string Group, Condition Condition)>();
-        foreach (var some in groupIds.Chunk(GroupsPerStep))
+        var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.GroupState != "Empty")));
+        var verdicts = resting.ConvertAll(groupId => (Group: groupId, Condition: Condition.Stopped));
+        foreach (var some in sampled.Chunk(GroupsPerStep))
         {
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
             {
                 _lags.Add(sample);
-                verdicts.Add((sample.Group, GroupJudge.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition));
+                var condition = GroupJudge.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
+                _turns.OnJudged(sample.Group, condition);
+                verdicts.Add((sample.Group, condition));
             }
         }
 
-        sampler.ForgetUnused();
-        Verdicts = [.. verdicts.OrderByDescending(verdict => verdict.Condition).Take(verdictsMax)];
+        if (_turns.IsWindowOver)
+            sampler.ForgetUnused();
+        Verdicts =
+        [
+            .. verdicts
+                .OrderByDescending(verdict => verdict.Condition)
+                .ThenBy(verdict => verdict.Group, StringComparer.Ordinal)
+                .Take(verdictsMax),
+        ];
     }
 
     /// <summary>A group that has passed the end of its last sample is healthy, so busy groups cost no reads.</summary>

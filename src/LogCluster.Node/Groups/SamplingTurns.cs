@@ -1,0 +1,41 @@
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Node.Groups;
+
+/// <summary>
+/// Chooses the groups that a round samples. A node may have thousands of groups that nobody uses any more. These take turns, so that each
+/// is sampled once in a diagnosis window. All others are sampled in every round. Belongs to the monitor's loop.
+/// </summary>
+internal sealed class SamplingTurns
+{
+    /// <summary>So many unused groups cost too little to make them wait.</summary>
+    private const int UnusedPerRoundMin = 500;
+
+    /// <summary>The groups whose last verdict was <see cref="Condition.Stopped"/>, with the round of that verdict.</summary>
+    private readonly Dictionary<string, long> _stopped = new(StringComparer.Ordinal);
+
+    private long _round;
+
+    /// <summary>True in the last round of each window. Since the previous such round, every group has had its turn.</summary>
+    public bool IsWindowOver => _round % GroupMemory.SamplesPerWindow == 0;
+
+    /// <summary>Begins a round. The groups that rest in it keep their verdict.</summary>
+    public (List<string> Sampled, List<string> Resting) Next(IEnumerable<(string Id, bool HasMembers)> groups)
+    {
+        _round++;
+        var byUse = groups.ToLookup(group => group.HasMembers || !_stopped.ContainsKey(group.Id), group => group.Id);
+        var unused = byUse[false].OrderBy(id => _stopped[id]).ToList();
+        if (unused.Count < _stopped.Count)
+            _stopped.Keys.Except(unused, StringComparer.Ordinal).ToList().ForEach(id => _stopped.Remove(id));
+        var turnCount = Math.Max(UnusedPerRoundMin, (unused.Count / GroupMemory.SamplesPerWindow) + 1);
+        return ([.. byUse[true], .. unused.Take(turnCount)], [.. unused.Skip(turnCount)]);
+    }
+
+    public void OnJudged(string groupId, Condition condition)
+    {
+        if (condition == Condition.Stopped)
+            _stopped[groupId] = _round;
+        else
+            _stopped.Remove(groupId);
+    }
+}
