@@ -131,7 +131,7 @@ internal sealed class KafkaApis(
             new StreamsGroupDescribeHandler(groups, streams),
             new TopologyDescriptionHandler(streams),
             new OffsetCommitHandler(groups, _metadata),
-            new OffsetFetchHandler(groups, replicas.Groups.Monitor, _metadata),
+            new OffsetFetchHandler(groups, replicas.Groups.Monitor, _metadata, runtime.Time),
             new OffsetDeleteHandler(groups, _metadata),
         ];
     }
@@ -166,7 +166,7 @@ internal sealed class KafkaApis(
             new WriteTxnMarkersHandler(transactions.Markers, runtime.Budgets.InterBroker),
             new DescribeTransactionsHandler(transactions.Coordinator),
             new ListTransactionsHandler(transactions.Coordinator),
-            new DescribeProducersHandler(services.Partitions, replicas.Exchanges.Led, _metadata),
+            new DescribeProducersHandler(services.Partitions, replicas.Exchanges.Led, _metadata, runtime.Time),
         ];
     }
 

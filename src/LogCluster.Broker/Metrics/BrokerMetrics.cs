@@ -108,6 +108,11 @@ public sealed class BrokerMetrics
             "By",
             "Size of the budget."
         );
+        _meter.CreateObservableCounter(
+            "logcluster.budget.shortages",
+            () => all.Select(budget => Of(budget, budget.ShortageCount)),
+            description: "Times that work had to wait or do with less, because the budget was used up."
+        );
     }
 
     /// <summary>Replicas that a quota slows down (KIP-73).</summary>

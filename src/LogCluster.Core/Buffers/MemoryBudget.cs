@@ -15,6 +15,7 @@ public sealed class MemoryBudget(string name, long limitBytes)
     private readonly LinkedList<Waiter> _waiting = new();
     private long _usedBytes;
     private long _awaitedBytes;
+    private long _shortageCount;
 
     public string Name { get; } = name;
 
@@ -30,6 +31,9 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <summary>The bytes that callers wait for, at least 1 for each of them. So it is 0 unless the budget is exhausted.</summary>
     public long AwaitedBytes => Volatile.Read(ref _awaitedBytes);
 
+    /// <summary>How often a caller had to wait, or was refused. It grows only while the budget is used up.</summary>
+    public long ShortageCount => Volatile.Read(ref _shortageCount);
+
     /// <summary>
     /// Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.
     /// </summary>
@@ -38,6 +42,7 @@ public sealed class MemoryBudget(string name, long limitBytes)
     {
         if (AwaitedBytes == 0 && TryUse(bytes, heldBytes))
             return default;
+        Interlocked.Increment(ref _shortageCount);
         var waiter = new Waiter(bytes, heldBytes);
         lock (_lock)
         {
@@ -50,7 +55,13 @@ public sealed class MemoryBudget(string name, long limitBytes)
     }
 
     /// <summary>Acquires the bytes only if they are within the limit now, and no other caller waits.</summary>
-    public bool TryAcquire(long bytes) => AwaitedBytes == 0 && TryUse(bytes, heldBytes: null);
+    public bool TryAcquire(long bytes)
+    {
+        if (AwaitedBytes == 0 && TryUse(bytes, heldBytes: null))
+            return true;
+        Interlocked.Increment(ref _shortageCount);
+        return false;
+    }
 
     /// <summary>Returns the budget that granted the bytes at once, this one or its <see cref="Spare"/>; null if neither could.</summary>
     public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);

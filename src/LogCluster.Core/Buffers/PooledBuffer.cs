@@ -9,6 +9,7 @@ namespace LogCluster.Core.Buffers;
 public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDisposable
 {
     private byte[]? _array = BytePool.Rent(length);
+    private long _heldBytes = length;
 
     public int Length { get; } = length;
 
@@ -23,11 +24,20 @@ public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDis
 
     public Span<byte> Span => Memory.Span;
 
+    /// <summary>Acquires further bytes from the buffer's budget, for what the owner makes of it. Disposing releases them too.</summary>
+    public async ValueTask HoldMoreAsync(long bytes)
+    {
+        if (budget is null)
+            return;
+        await budget.AcquireAsync(bytes, _heldBytes);
+        _heldBytes += bytes;
+    }
+
     public void Dispose()
     {
         if (Interlocked.Exchange(ref _array, null) is not { } array)
             return;
         BytePool.Return(array);
-        budget?.Release(Length);
+        budget?.Release(_heldBytes);
     }
 }

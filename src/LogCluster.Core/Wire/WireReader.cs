@@ -14,6 +14,7 @@ public ref struct WireReader
     private readonly ReadOnlyMemory<byte> _memory;
     private readonly ReadOnlySpan<byte> _span;
     private int _position;
+    private long _repeatedLetters;
 
     public WireReader(ReadOnlyMemory<byte> memory)
     {
@@ -24,6 +25,15 @@ public ref struct WireReader
     public WireError Error { get; private set; }
 
     public readonly bool Failed => Error != WireError.None;
+
+    /// <summary>The elements of all arrays and the tagged fields so far. Decoded, each takes far more memory than on the wire.</summary>
+    public int EntryCount { get; private set; }
+
+    /// <summary>A message with more entries fails with <see cref="WireError.TooManyEntries"/>.</summary>
+    public int EntriesMax { get; init; } = int.MaxValue;
+
+    /// <summary>The letters of the names around the current field, such as a group and a topic. Generated code keeps it current.</summary>
+    public int NameLength { get; set; }
 
     public readonly int Position => _position;
 
@@ -177,7 +187,18 @@ public ref struct WireReader
             Fail(WireError.ArrayTooLarge);
         else if ((long)count * elementBytesMin > Remaining)
             Fail(WireError.Truncated);
-        return Failed ? 0 : count;
+        return CountEntries(count);
+    }
+
+    private int CountEntries(int count)
+    {
+        _repeatedLetters += NameLength > WireLimits.UsualNameLengthMax ? (long)NameLength * Math.Max(count, 0) : 0;
+        if (count > EntriesMax - EntryCount || _repeatedLetters > WireLimits.RepeatedLettersMax)
+            Fail(WireError.TooManyEntries);
+        if (Failed)
+            return 0;
+        EntryCount += Math.Max(count, 0);
+        return count;
     }
 
     /// <summary>Reads a section of tagged fields of which the schema knows none; null if it is empty.</summary>
@@ -200,7 +221,7 @@ public ref struct WireReader
         var count = ReadUnsignedVarint();
         if (count > WireLimits.TagsMax)
             Fail(WireError.InvalidTags);
-        return Failed ? 0 : (int)count;
+        return CountEntries((int)count);
     }
 
     /// <summary>Reads a tag and the size of its data. Tags must ascend.</summary>
@@ -273,6 +294,9 @@ public enum WireError
 
     /// <summary>A version that the schema does not have.</summary>
     UnsupportedVersion,
+
+    /// <summary>More than <see cref="WireReader.EntriesMax"/> entries in all arrays, or many under a very long name.</summary>
+    TooManyEntries,
 }
 
 /// <summary>Limits that are checked before memory is allocated for announced sizes, as in Kafka 4.4.</summary>
@@ -280,6 +304,14 @@ public static class WireLimits
 {
     public const int ArrayElementsMax = 1_000_000;
     public const int TagsMax = 10_000;
+
+    /// <summary>
+    /// Our own limit. A node hashes, stores or quotes a name once for each entry under it, as it does a group for each of its partitions.
+    /// So in a request, names longer than <see cref="UsualNameLengthMax"/> count with their length times those entries.
+    /// </summary>
+    public const int RepeatedLettersMax = 4 << 20;
+
+    public const int UsualNameLengthMax = 1_024;
 
     /// <summary>The longest classic string. A compact one could be longer, but could then not be written in older versions.</summary>
     public const int StringBytesMax = short.MaxValue;

@@ -137,9 +137,10 @@ internal static class ConfigDescriptions
 /// </summary>
 internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConfigsRequest.DescribeConfigsResource resource)
 {
+    private readonly HashSet<string> _keys = new(resource.ConfigurationKeys ?? [], StringComparer.Ordinal);
+
     /// <summary>A request without keys, or with an empty list, asks for all of them.</summary>
-    public bool IsWanted(string key) =>
-        resource.ConfigurationKeys is null or [] || resource.ConfigurationKeys.Contains(key, StringComparer.Ordinal);
+    public bool IsWanted(string key) => _keys.Count == 0 || _keys.Contains(key);
 
     public IEnumerable<ConfigDefinition> Wanted(IEnumerable<ConfigDefinition> definitions) =>
         definitions.Where(definition => !definition.IsInternal && IsWanted(definition.Name));

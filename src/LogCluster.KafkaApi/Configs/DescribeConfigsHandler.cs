@@ -20,6 +20,11 @@ namespace LogCluster.KafkaApi.Configs;
 public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer authorizer, LiveConfig live, NodeLogging logging, NodeId self)
     : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
+    /// <summary>Only topics that exist have values, but any name of a group has. This is enough for over a thousand groups.</summary>
+    private const int OtherValuesMax = 50_000;
+
+    private static readonly Fault TooMany = new(ErrorCode.InvalidRequest, "The request names too many groups or brokers. Split it.");
+
     private static readonly Fault UnknownType = new(
         ErrorCode.InvalidRequest,
         "This most likely occurs because of a request being malformed by the client library or the message was sent to an "
@@ -46,15 +51,27 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
                 )
         );
 
-    protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context) =>
-        new(new DescribeConfigsResponse { Results = [.. request.Resources.Select(resource => Describe(resource, request))] });
+    protected override ValueTask<DescribeConfigsResponse?> HandleAsync(DescribeConfigsRequest request, RequestContext context)
+    {
+        var response = new DescribeConfigsResponse();
+        var otherValueCount = 0;
+        foreach (var resource in request.Resources)
+        {
+            var isTopic = resource.ResourceType == ConfigResource.TopicType;
+            var fault = isTopic || otherValueCount < OtherValuesMax ? FaultOf(resource.ResourceType, resource.ResourceName) : TooMany;
+            response.Results.Add(Describe(resource, request, fault));
+            otherValueCount += isTopic ? 0 : response.Results[^1].Configs.Count;
+        }
+
+        return new(response);
+    }
 
     private DescribeConfigsResponse.DescribeConfigsResult Describe(
         DescribeConfigsRequest.DescribeConfigsResource resource,
-        DescribeConfigsRequest request
+        DescribeConfigsRequest request,
+        Fault? fault
     )
     {
-        var fault = FaultOf(resource.ResourceType, resource.ResourceName);
         return new()
         {
             ResourceType = resource.ResourceType,

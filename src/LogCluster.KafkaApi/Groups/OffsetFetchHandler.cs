@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Groups;
 /// OffsetFetch 1-10: committed offsets, -1 where there are none. Null topics (2+) mean all, a request may require stable offsets (7+,
 /// KIP-447), name several groups (8+, KIP-709) and use topic ids (10+, KIP-516).
 /// </summary>
-public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata)
+public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor monitor, MetadataCache metadata, TimeProvider time)
     : ApiHandler<OffsetFetchRequest, OffsetFetchResponse>
 {
     private const short SeveralGroupsVersion = 8;
@@ -34,7 +34,13 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         var running = request.Groups.Select(group => FetchAllowedAsync(group, request.RequireStable, context));
         var response = new OffsetFetchResponse { Groups = await running.InOrderAsync() };
         if (request.WantsNotes)
+        {
+            // A verdict makes the leaders of the group's partitions read their logs.
+            var startedAt = time.GetTimestamp();
             await AddNotesAsync(response, request.WantsVerdicts, context.Access);
+            context.Usage?.Charge(time.GetElapsedTime(startedAt));
+        }
+
         foreach (
             var partition in request.WantsCommitTimes
                 ? []

@@ -59,13 +59,14 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
     protected override ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
     {
         var response = new ListOffsetsResponse();
+        var search = new FirstRecordSearch();
         foreach (var topic in request.Topics)
         {
             response.Topics.Add(
                 new()
                 {
                     Name = topic.Name,
-                    Partitions = [.. topic.Partitions.Select(partition => Find(request, topic.Name, partition, context.Version))],
+                    Partitions = [.. topic.Partitions.Select(partition => Find(request, topic.Name, partition, context.Version, search))],
                 }
             );
         }
@@ -77,7 +78,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
         ListOffsetsRequest request,
         string topic,
         ListOffsetsRequest.ListOffsetsPartition wanted,
-        short version
+        short version,
+        FirstRecordSearch search
     )
     {
         var response = new ListOffsetsResponse.ListOffsetsPartitionResponse { PartitionIndex = wanted.PartitionIndex };
@@ -98,7 +100,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
             return response;
         if (wanted.FromOffset >= 0)
         {
-            (response.Offset, response.Timestamp) = FirstRecord.Find(partition, wanted.FromOffset);
+            (response.Offset, response.Timestamp) = search.Find(partition, wanted.FromOffset);
             return response;
         }
 

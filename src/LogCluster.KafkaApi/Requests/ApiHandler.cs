@@ -7,6 +7,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
@@ -30,6 +31,12 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
+    /// <summary>Usual requests have fewer entries, and count in the budget only with their bytes.</summary>
+    private const int UncountedEntriesMax = 256;
+
+    /// <summary>An estimate of what one entry costs a coordinator or the controller.</summary>
+    private const int EntryMicroseconds = 2;
+
     public ApiKey Key => TRequest.Key;
 
     public virtual bool IsPipelined => false;
@@ -79,12 +86,46 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 
     public ValueTask<WireWriter?> RunAsync(RequestContext context, ref WireReader reader)
     {
+        var body = reader;
         var request = TRequest.Read(ref reader, context.Version);
+        if (reader.Error == WireError.TooManyEntries)
+            throw new InvalidFrameException(
+                $"A {Key} request has more than {reader.EntriesMax} entries, or many under a very long name. Send smaller requests."
+            );
         if (reader.Failed)
             throw new InvalidFrameException(
                 $"A request of {Key} version {context.Version} is malformed: {reader.Error} at byte {reader.Position}."
             );
-        return RespondAsync(request, context);
+        if (reader.EntryCount <= UncountedEntriesMax)
+            return RespondAsync(request, context);
+
+        context.Usage?.Charge(TimeSpan.FromMicroseconds((long)reader.EntryCount * EntryMicroseconds));
+        var memory = context.HoldEntriesAsync(reader.EntryCount);
+        if (memory.IsCompletedSuccessfully)
+            return RespondAsync(request, context);
+        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        context.Ordered = ended.Task;
+        return RespondLaterAsync(memory, body.ReadRaw(body.Remaining), context, ended);
+    }
+
+    /// <summary>A request that waits for memory keeps only its bytes, and is decoded again. Later requests wait for its end.</summary>
+    private async ValueTask<WireWriter?> RespondLaterAsync(
+        Task memory,
+        ReadOnlyMemory<byte> body,
+        RequestContext context,
+        TaskCompletionSource ended
+    )
+    {
+        try
+        {
+            await memory;
+            var reader = new WireReader(body);
+            return await RespondAsync(TRequest.Read(ref reader, context.Version), context);
+        }
+        finally
+        {
+            ended.SetResult();
+        }
     }
 
     private async ValueTask<WireWriter?> RespondAsync(TRequest request, RequestContext context)
@@ -97,6 +138,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
                 throw new InvalidFrameException(
                     $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
                 );
+            RepeatedEntries.RemoveFrom(request);
             var response = admission.Refusal ?? await HandleAsync(request, context);
             if (response is null)
                 return admission.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
@@ -192,6 +234,9 @@ public sealed class RequestContext(
 
     /// <summary>The size of the request on the wire.</summary>
     public int RequestBytes => frame.Length;
+
+    /// <summary>Completes when the budget of the frame has granted the memory for so many decoded entries and their results.</summary>
+    internal Task HoldEntriesAsync(int count) => frame.HoldMoreAsync((long)count * BudgetedWait.PartitionBytes).AsTask();
 
     public void ReleaseRequest() => frame.Dispose();
 

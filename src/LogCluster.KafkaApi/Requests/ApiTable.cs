@@ -26,6 +26,9 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public ISaslFraming? Logins => null;
 
+    /// <summary>A request with more entries in all its arrays closes its connection.</summary>
+    public int EntriesMax { get; init; } = 100_000;
+
     /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
@@ -66,7 +69,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage)
     {
-        var reader = new WireReader(frame.Memory);
+        var reader = new WireReader(frame.Memory) { EntriesMax = EntriesMax };
         var ahead = reader;
         var header = RequestHeader.Read(ref reader);
         // The header of an unknown API begins like any other.

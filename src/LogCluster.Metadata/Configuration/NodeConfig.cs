@@ -138,7 +138,15 @@ public sealed partial record NodeConfig
     {
         var chain = new List<ConfigValue>();
         foreach (var source in LayerOrder)
-            chain.AddRange(synonyms.Select(key => Of(key, source)).OfType<ConfigValue>());
+        {
+            // Without a query, because it runs for each key of each topic that a request names.
+            for (var i = 0; i < synonyms.Count; i++)
+            {
+                if (Of(synonyms[i], source) is { } value)
+                    chain.Add(value);
+            }
+        }
+
         return chain;
     }
 

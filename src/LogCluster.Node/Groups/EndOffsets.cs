@@ -40,7 +40,8 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
     /// <summary>The first committed record from each position on. A leader of Kafka finds none.</summary>
     public async Task<Dictionary<LogPosition, FirstRecord>> FindFirstAsync(IEnumerable<LogPosition> asked)
     {
-        var byPartition = asked.Distinct().ToLookup(position => position.Partition);
+        var byPartition = asked.Distinct().OrderBy(position => position.Offset).ToLookup(position => position.Partition);
+        var search = new FirstRecordSearch();
         var found = await router.CallAsync(
             byPartition.Select(same => same.Key),
             led =>
@@ -48,7 +49,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
                     LedHere(led)
                         .SelectMany(
                             one => byPartition[one.TopicPartition],
-                            (one, position) => (position, FirstRecord.Find(one, position.Offset))
+                            (one, position) => (position, search.Find(one, position.Offset))
                         )
                         .ToList()
                 ),

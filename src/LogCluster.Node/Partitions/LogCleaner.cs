@@ -199,7 +199,8 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
-        var keysBytesMax = config.LogCleanerDedupeBufferSize / Math.Max(1, config.LogCleanerThreads);
+        var keysBytesMax =
+            Math.Min(config.LogCleanerDedupeBufferSize, runtime.Budgets.CompactionBytesMax) / Math.Max(1, config.LogCleanerThreads);
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.WallClockMs)
         {

@@ -32,10 +32,13 @@ public sealed class RequestUsage
     /// <summary>
     /// The request has ended, or waits for the first time. The next request pays for it, as the response may be written already.
     /// </summary>
-    public void ChargeTime()
+    public void ChargeTime() => Charge(_quotas.Time.GetElapsedTime(_startedAt));
+
+    /// <summary>Charges work that the request causes after its first wait, on another thread or another node.</summary>
+    public void Charge(TimeSpan work)
     {
         if (_timeQuota is { } quota)
-            _quotas.Charge(quota, _client.Entity, _quotas.Time.GetElapsedTime(_startedAt).Ticks);
+            _quotas.Charge(quota, _client.Entity, work.Ticks);
     }
 
     /// <summary>Returns how many ms the client must pause after the response, for all its quotas.</summary>

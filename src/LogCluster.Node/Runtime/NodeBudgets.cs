@@ -34,6 +34,12 @@ public sealed record NodeBudgets(
     /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
     private const long ControllerBytesMax = 128L << 20;
 
+    /// <summary>The most entries in all arrays of one request. A request with so many takes about a quarter of the memory.</summary>
+    public int RequestEntriesMax { get; private init; }
+
+    /// <summary>For the keys of all running compactions. With less than it needs, a compaction takes several passes.</summary>
+    public long CompactionBytesMax { get; private init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -66,7 +72,11 @@ public sealed record NodeBudgets(
             new MemoryBudget("waiting requests", memoryBytes / 16),
             new MemoryBudget("queues", memoryBytes / 6),
             new MemoryBudget("exchanges", memoryBytes / 8)
-        );
+        )
+        {
+            CompactionBytesMax = memoryBytes / 8,
+            RequestEntriesMax = (int)Math.Clamp(memoryBytes / 4 / BudgetedWait.PartitionBytes, 100_000, 4_000_000),
+        };
     }
 
     public ConnectionLimits ClientLimits(NodeConfig config) => LimitsOf(config, ClientRequests, ClientResponses);

@@ -17,9 +17,14 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
         }
 
         code.Line($"var message = new {typeName}({(type.Fields.Any(DefaultValue.IsObject) ? "default(Unset)" : "")});");
+        var hasNames = _fields.Exists(IsNameAroundArray);
+        if (hasNames)
+            code.Line("var outerNameLength = reader.NameLength;");
         foreach (var field in _fields.Where(field => !field.IsTagged))
             EmitField(field);
         EmitTags();
+        if (hasNames)
+            code.Line("reader.NameLength = outerNameLength;");
         code.Line("return message;");
         code.Close();
     }
@@ -41,7 +46,18 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
             EmitArray(field, target);
         else
             code.Line($"{target} = {VersionCode.Expression(field.Present, version => Value(field, version))};");
+        if (IsNameAroundArray(field))
+            code.Line($"reader.NameLength += {target}{(field.HasNull ? "?.Length ?? 0" : ".Length")};");
     }
+
+    private bool IsRequest => message.Name.EndsWith("Request", StringComparison.Ordinal);
+
+    /// <summary>See <c>WireLimits.RepeatedLettersMax</c>.</summary>
+    private bool IsNameAroundArray(FieldContext field) =>
+        IsRequest
+        && field.Type is { Element: WireType.String, IsArray: false }
+        && _fields.Exists(other => other.Type.IsArray)
+        && Array.Exists(["Id", "Name", "Topic", "Path"], ending => field.Schema.Name.EndsWith(ending, StringComparison.Ordinal));
 
     /// <summary>Limits the initial capacity of the list, as an object needs more memory than its encoded bytes.</summary>
     private void EmitArray(FieldContext field, string target)

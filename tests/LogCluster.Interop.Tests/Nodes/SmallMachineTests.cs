@@ -1,5 +1,8 @@
 using System.Buffers.Binary;
 using System.Net.Sockets;
+using LogCluster.Networking;
+using LogCluster.Networking.Tcp;
+using LogCluster.Protocol;
 
 namespace LogCluster.Interop.Nodes;
 
@@ -39,6 +42,44 @@ public sealed class SmallMachineTests
         await Task.WhenAll(sending);
         await producer.ProduceAsync("polite", new() { Value = "served again" });
         Assert.False(broker.HasEnded);
+    }
+
+    [Fact]
+    public async Task Small_requests_with_many_entries_take_turns_on_a_node_with_512_MB()
+    {
+        const int groupCount = 100_000;
+        var httpPort = Ports.Free();
+        await using var broker = BrokerProcess.CreateThrough(
+            ["env", HeapOfSmallContainer],
+            $"logcluster.http.listener=127.0.0.1:{httpPort}"
+        );
+        await broker.StartAgainAsync();
+        var network = new TcpNetwork(new());
+        var request = new DescribeGroupsRequest { Groups = [.. Enumerable.Range(0, groupCount).Select(number => $"{number}")] };
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 12)
+                .Select(async _ =>
+                {
+                    using var client = await BrokerClient.ConnectAsync(
+                        network,
+                        new(broker.Host, broker.Port),
+                        "test",
+                        TimeProvider.System,
+                        Wait.Patience
+                    );
+                    await Wait.UntilAsync(async () =>
+                    {
+                        using var found = await client.SendAsync(new FindCoordinatorRequest { Key = "g" }, 3, Wait.LongPatience);
+                        return found.Body.ErrorCode == Core.ErrorCode.None;
+                    });
+                    using var response = await client.SendAsync(request, 5, Wait.LongPatience);
+                    Assert.Equal(groupCount, response.Body.Groups.Count);
+                })
+        );
+        using var http = new HttpClient();
+        var metrics = await http.GetStringAsync(new Uri($"http://127.0.0.1:{httpPort}/metrics"));
+        Assert.Matches("logcluster_budget_shortages_total{budget=\"requests in memory\"} [1-9]", metrics);
     }
 
     /// <summary>Sends a frame that is not a valid request. The node must read it completely to find out.</summary>

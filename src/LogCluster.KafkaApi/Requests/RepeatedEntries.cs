@@ -1,0 +1,62 @@
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>
+/// A few bytes name a group or a partition, whose description may take megabytes or a search of a log. A request that names it again and
+/// again would multiply that. So a request that only reads gets results for its first few repetitions, as from Kafka, and none for the
+/// others. Each thing that it names still has a result. Other APIs, such as Metadata and DescribeGroups, describe each thing once anyway.
+/// </summary>
+internal static class RepeatedEntries
+{
+    private const int RepetitionsMax = 4;
+
+    public static void RemoveFrom(IMessage message)
+    {
+        switch (message)
+        {
+            case DescribeConfigsRequest request:
+                Remove(request.Resources, resource => (resource.ResourceType, resource.ResourceName));
+                break;
+            case OffsetFetchRequest request:
+                Remove(request.Topics ?? [], topic => topic.PartitionIndexes, (topic, index) => (topic.Name, index));
+                Remove(request.Groups, group => group.GroupId);
+                foreach (var group in request.Groups)
+                    Remove(group.Topics ?? [], topic => topic.PartitionIndexes, (topic, index) => (topic.Name, topic.TopicId, index));
+                break;
+            case ListOffsetsRequest request:
+                // A node asks for the first records of many groups at once. FirstRecordSearch bounds that work.
+                Remove(
+                    request.Topics,
+                    topic => topic.Partitions,
+                    (topic, one) => (topic.Name, one.PartitionIndex, Math.Max(one.FromOffset, -1))
+                );
+                break;
+        }
+    }
+
+    private static void Remove<TEntry, TKey>(List<TEntry> entries, Func<TEntry, TKey> keyOf) =>
+        Remove([entries], list => list, (_, entry) => keyOf(entry));
+
+    private static void Remove<TOwner, TEntry, TKey>(
+        List<TOwner> owners,
+        Func<TOwner, List<TEntry>> entriesOf,
+        Func<TOwner, TEntry, TKey> keyOf
+    )
+    {
+        if (owners.Sum(owner => entriesOf(owner).Count) <= RepetitionsMax)
+            return;
+        var seen = new HashSet<TKey>();
+        var repetitions = 0;
+        foreach (var owner in owners)
+            entriesOf(owner).RemoveAll(entry => IsSurplus(keyOf(owner, entry)));
+
+        bool IsSurplus(TKey key)
+        {
+            if (seen.Add(key))
+                return false;
+            repetitions++;
+            return repetitions > RepetitionsMax;
+        }
+    }
+}
