@@ -15,6 +15,9 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
     /// <summary>The first of three ports for each node; null for any free ports.</summary>
     public int? Port { get; private init; }
 
+    /// <summary>The APIs whose cost to check, by name and with commas, or <c>all</c>.</summary>
+    public string? Costs { get; private init; }
+
     /// <summary>Null if the arguments are invalid.</summary>
     public static FuzzOptions? Parse(string[] args)
     {
@@ -36,6 +39,9 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
                     break;
                 case "--port" when isNumber && number > 0:
                     options = options with { Port = number };
+                    break;
+                case "--costs":
+                    options = options with { Costs = value };
                     break;
                 case "--frame":
                     options = options with { FrameHex = value };

@@ -1,12 +1,16 @@
 using System.Diagnostics;
 using LogCluster.Fuzz;
+using LogCluster.Fuzz.Costs;
 using LogCluster.Fuzz.Nodes;
 
-// Usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P]] | --frame HEX; exit code 1 after a finding, 2 for invalid
-// arguments. Frame I of seed S depends only on S + I, so --seed with the printed number starts with that frame.
+// Usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P] | --costs all|API,...] | --frame HEX
+// The exit code is 1 after a finding, and 2 for invalid arguments.
+// Frame I of seed S depends only on S + I, so --seed with the printed number starts with that frame.
 if (FuzzOptions.Parse(args) is not { } options)
 {
-    Console.Error.WriteLine("usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P]] | --frame HEX");
+    Console.Error.WriteLine(
+        "usage: LogCluster.Fuzz [--seconds N] [--seed S] [--nodes COUNT [--port P] | --costs all|API,...] | --frame HEX"
+    );
     return 2;
 }
 
@@ -17,6 +21,8 @@ if (options.FrameHex is { } hex)
     return outcome.Fault is null ? 0 : 1;
 }
 
+if (options.Costs is not null)
+    return await CostCheck.RunAsync(options) == 0 ? 0 : 1;
 if (options.Nodes > 0)
     return await NodeRuns.RunAsync(options) == 0 ? 0 : 1;
 

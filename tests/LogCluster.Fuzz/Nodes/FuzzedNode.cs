@@ -15,7 +15,7 @@ internal sealed class FuzzedNode : IDisposable
     private readonly NodeProcess _process;
     private readonly int _port;
 
-    private FuzzedNode(int id, int count, int firstPort)
+    private FuzzedNode(int id, int count, int firstPort, string[] moreSettings)
     {
         _port = PortOf(id, firstPort);
         var voters = string.Join(',', Enumerable.Range(1, count).Select(voter => $"{voter}@127.0.0.1:{PortOf(voter, firstPort) + 1}"));
@@ -32,6 +32,7 @@ internal sealed class FuzzedNode : IDisposable
             "group.initial.rebalance.delay.ms=0",
             "log.segment.bytes=1048576",
             "log.retention.bytes=4194304",
+            .. moreSettings,
         ];
         _process = new NodeProcess([Executables.Server, .. NodeProcess.Set(settings)], Add);
     }
@@ -57,9 +58,9 @@ internal sealed class FuzzedNode : IDisposable
     /// <summary>The first of enough consecutive free ports for the nodes.</summary>
     public static int FreePorts(int nodes) => Ports.Free(Enumerable.Range(1, (nodes * PortsPerNode) - 1));
 
-    public static async Task<IReadOnlyList<FuzzedNode>> StartAsync(int count, int firstPort)
+    public static async Task<IReadOnlyList<FuzzedNode>> StartAsync(int count, int firstPort, params string[] moreSettings)
     {
-        var nodes = Enumerable.Range(1, count).Select(id => new FuzzedNode(id, count, firstPort)).ToList();
+        var nodes = Enumerable.Range(1, count).Select(id => new FuzzedNode(id, count, firstPort, moreSettings)).ToList();
         await Task.WhenAll(nodes.Select(node => node._process.ReadyAsync()));
         return nodes;
     }
@@ -68,13 +69,17 @@ internal sealed class FuzzedNode : IDisposable
     public long ResidentBytes() => _process.ResidentBytes;
 
     /// <summary>The number of unexpected failures that the node has reported and recovered from.</summary>
-    public async Task<long> FailuresAsync()
+    public async Task<long> FailuresAsync() => (long)(await MetricsAsync("logcluster_failures_total"))[0];
+
+    /// <summary>The values of these metrics at one moment, each summed over its labels.</summary>
+    public async Task<double[]> MetricsAsync(params string[] names)
     {
-        var metrics = await _http.GetStringAsync(new Uri($"http://127.0.0.1:{_port + 2}/metrics"));
-        return metrics
-            .Split('\n')
-            .Where(line => line.StartsWith("logcluster_failures_total", StringComparison.Ordinal))
-            .Sum(line => (long)double.Parse(line[line.LastIndexOf(' ')..], CultureInfo.InvariantCulture));
+        var lines = (await _http.GetStringAsync(new Uri($"http://127.0.0.1:{_port + 2}/metrics"))).Split('\n');
+        return Array.ConvertAll(names, name =>
+            lines
+                .Where(line => line.StartsWith(name, StringComparison.Ordinal))
+                .Sum(line => double.Parse(line[line.LastIndexOf(' ')..], CultureInfo.InvariantCulture))
+        );
     }
 
     private void Add(string line)

@@ -247,7 +247,7 @@ internal sealed class SuccessTally
     }
 
     /// <summary>True if some part of the response succeeded.</summary>
-    private static bool IsGood(object message)
+    public static bool IsGood(object message)
     {
         var values = message
             .GetType()

@@ -26,7 +26,7 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
         Path.Combine(GoldenFiles.RepositoryRoot(), "src/LogCluster.Protocol/Schemas/Shared.kmsg")
     );
 
-    private static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
+    public static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
         .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "LogCluster.Protocol", "Schemas"), "*.kmsg")
         .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages)
         .ToDictionary(message => message.Name, StringComparer.Ordinal);
@@ -186,7 +186,7 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
         return text;
     }
 
-    private static object Number(long value, WireType wire, Type type) =>
+    public static object Number(long value, WireType wire, Type type) =>
         wire switch
         {
             WireType.Int8 => (sbyte)value,
@@ -208,7 +208,7 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     }
 
     /// <summary>The subscription of a consumer. Outside of envelopes, no other bytes field has a structure.</summary>
-    private static byte[] Subscription()
+    public static byte[] Subscription()
     {
         using var writer = new WireWriter();
         VersionPrefix.Write(writer, new ConsumerProtocolSubscription { Topics = ["t0", "t1"] }, version: 1);
