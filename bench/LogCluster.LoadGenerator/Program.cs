@@ -4,6 +4,7 @@ using LogCluster.LoadGenerator.Compaction;
 using LogCluster.LoadGenerator.Controllers;
 using LogCluster.LoadGenerator.Flushes;
 using LogCluster.LoadGenerator.Groups;
+using LogCluster.LoadGenerator.Memory;
 using LogCluster.LoadGenerator.Queues;
 using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
@@ -36,6 +37,8 @@ if (Array.IndexOf(args, "security") is var security and > 0)
     return await SecuritySuite.RunAsync(SuiteOptions.Parse(args[..security]));
 if (Array.IndexOf(args, "scale") is var scale and > 0)
     return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
+if (Array.IndexOf(args, "memory") is var memory and > 0)
+    return await MemorySuite.RunAsync(args[0], args[(memory + 1)..]);
 if (Array.IndexOf(args, "flushes") is var flushes and > 0)
     return await FlushSuite.RunAsync(SuiteOptions.Parse(args[..flushes]), args[(flushes + 1)..]);
 if (Array.IndexOf(args, "workloads") is var workloads and > 0)
