@@ -64,12 +64,15 @@ public sealed class OffsetDeleteHandler(GroupCoordinator groups, MetadataCache m
 
     private static void Merge(OffsetDeleteResponse response, List<OffsetDeleteResponse.OffsetDeleteResponseTopic> unknown)
     {
+        var byName = response
+            .Topics.DistinctBy(topic => topic.Name, StringComparer.Ordinal)
+            .ToDictionary(topic => topic.Name, StringComparer.Ordinal);
         foreach (var topic in unknown)
         {
-            if (response.Topics.Find(answered => answered.Name == topic.Name) is { } answered)
-                answered.Partitions.AddRange(topic.Partitions);
-            else
+            if (byName.TryAdd(topic.Name, topic))
                 response.Topics.Add(topic);
+            else
+                byName[topic.Name].Partitions.AddRange(topic.Partitions);
         }
     }
 

@@ -37,7 +37,7 @@ internal static class OffsetDeletions
             from partition in topic.Partitions
             where partition.ErrorCode == ErrorCode.None
             select ResetHistory.MoveOf(topic.Name, partition.PartitionIndex, entry.Offsets.Find(topic.Name, partition.PartitionIndex), -1);
-        decision.Table.Resets.Write(entry.Id, moves, decision);
+        decision.Table.Resets.Write(entry.Id, moves.DistinctBy(move => (move.Topic, move.Partition)), decision);
         return response;
     }
 
