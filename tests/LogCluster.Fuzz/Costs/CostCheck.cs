@@ -24,7 +24,10 @@ internal static class CostCheck
     /// <summary>Counts garbage too, of which a node holds only a part at a time.</summary>
     private const int EntryBytesMax = 6_000;
 
-    private const double EntrySecondsMax = 50e-6;
+    private const double EntrySecondsMax = 100e-6;
+
+    /// <summary>Linear work grows tenfold, and up to twice that with the collector.</summary>
+    private const int GrowthMax = 40;
 
     /// <summary>Checks APIs in the order that the seed gives, until the time is over. Returns the number of findings.</summary>
     public static async Task<int> RunAsync(FuzzOptions options)
@@ -81,7 +84,7 @@ internal static class CostCheck
         if (few.CpuSeconds < SuspectSeconds)
             return null;
         var many = await MeasureAsync(node, user, request, ManyEntries);
-        return many.CpuSeconds > ManyEntries * EntrySecondsMax ? $"{many}" : null;
+        return many.CpuSeconds > Math.Min(ManyEntries * EntrySecondsMax, GrowthMax * few.CpuSeconds) ? $"{many}" : null;
     }
 
     private static async Task<Cost> MeasureAsync(CrowdedNode node, string user, SwollenRequest request, int entryCount)
