@@ -126,6 +126,7 @@ internal sealed class ClusterWaits(IReadOnlyList<TestNode> nodes, TimeSpan timeo
         Task.Run(
             async () =>
             {
+                HostCulture.Leave();
                 var clock = Stopwatch.StartNew();
                 while (await CheckEachNodeAsync(check).WaitAsync(cancellation) is { } missing)
                 {

@@ -52,6 +52,7 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>Like all work of the cluster it runs on the thread pool, because the test may block its synchronization context.</summary>
     private static async Task<TestCluster> CreateAsync(TestClusterOptions options, Action<string>? log, CancellationToken cancellation)
     {
+        HostCulture.Leave();
         var (cluster, machines) = (new TestCluster(options), new List<Machine>());
         try
         {

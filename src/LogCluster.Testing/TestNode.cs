@@ -48,6 +48,7 @@ public sealed class TestNode
         Task.Run(
             async () =>
             {
+                HostCulture.Leave();
                 NodeProcess next;
                 Task killed;
                 lock (_sync)

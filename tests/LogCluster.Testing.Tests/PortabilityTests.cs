@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -8,7 +9,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Testing.Tests;
 
 /// <summary>
-/// In this test program, every native call of our assemblies fails. So all its tests show that a test cluster needs none.
+/// In this test program, every native call of our assemblies fails. So all its tests show that a test cluster needs none. They also
+/// run in Swedish, which has its own minus sign and a decimal comma.
 /// </summary>
 public sealed class PortabilityTests
 {
@@ -17,6 +19,28 @@ public sealed class PortabilityTests
     {
         foreach (var file in Directory.GetFiles(AppContext.BaseDirectory, "LogCluster.*.dll"))
             NativeLibrary.SetDllImportResolver(Assembly.LoadFrom(file), (name, _, _) => throw new DllNotFoundException(name));
+    }
+
+    [ModuleInitializer]
+    internal static void SpeakSwedish() => CultureInfo.DefaultThreadCurrentCulture = new("sv-SE");
+
+    [Theory]
+    [InlineData("fi-FI")]
+    [InlineData("he-IL")]
+    [InlineData("tr-TR")]
+    [InlineData("ar-SA")]
+    public async Task A_cluster_runs_in_any_culture_and_leaves_it_to_the_test(string culture)
+    {
+        CultureInfo.CurrentCulture = new(culture);
+        await using var kafka = await TestCluster.StartAsync(new() { UseTls = true, Users = { ["ida"] = "secret" } });
+        await kafka.CreateTopicAsync("t", config: new() { ["retention.ms"] = "-1", ["min.cleanable.dirty.ratio"] = "0.25" });
+        await kafka.Nodes[0].RestartAsync();
+        await kafka.WaitForLeaderAsync("t");
+        Assert.Equal(culture, CultureInfo.CurrentCulture.Name);
+        // The package does not depend on it, so that it cannot change the version that an application has.
+        Assert.DoesNotContain(AppDomain.CurrentDomain.GetAssemblies(), loaded =>
+            loaded.FullName!.StartsWith("Microsoft.IdentityModel", StringComparison.Ordinal)
+        );
     }
 
     [Fact]

@@ -72,6 +72,7 @@ internal sealed class NodeScheduler(Action<Exception> onCrash) : Synchronization
             _runningCount++;
         }
 
+        HostCulture.Leave();
         SetSynchronizationContext(this);
         try
         {
