@@ -25,6 +25,10 @@ public static class GroupJudge
             .Members.SelectMany(member => member.Partitions, (member, id) => (id, member))
             .DistinctBy(owner => owner.id)
             .ToDictionary();
+        var busy = owners
+            .Where(owner => group.AtMs - memory.Tracks.GetValueOrDefault(owner.Key)?.WorkedOffAtMs < memory.WindowMs)
+            .Select(owner => owner.Value.Id)
+            .ToHashSet(StringComparer.Ordinal);
         var sizes = group.Partitions.CountBy(partition => partition.Id.Topic, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal);
         var partitions = group
             .Partitions.Select(partition =>
@@ -33,6 +37,7 @@ public static class GroupJudge
                     memory,
                     partition,
                     owners.GetValueOrDefault(partition.Id),
+                    busy,
                     loop.Count > 0,
                     sizes[partition.Id.Topic]
                 ).Judge()
@@ -77,6 +82,7 @@ public static class GroupJudge
         GroupMemory memory,
         PartitionSample partition,
         MemberSample? member,
+        HashSet<string> busyMembers,
         bool isInLoop,
         int partitionCount
     )
@@ -147,8 +153,10 @@ public static class GroupJudge
             var restarts = memory.Joins.Where(one => one.AtMs > _track.Marks[^1].AtMs).ToList();
             if (isInLoop || (restarts.Count >= LoopJoinsMin && restarts[^1].AtMs - restarts[0].AtMs >= memory.WindowMs))
                 return Condition.Crashing;
+            // Clients work off one partition after the other, so this one may only wait for its turn.
+            var awaitsTurn = member is not null && busyMembers.Contains(member.Id);
             if (HasReader)
-                return HasNewMember(group, memory) ? Condition.Behind : Condition.Stuck;
+                return awaitsTurn || HasNewMember(group, memory) ? Condition.Behind : Condition.Stuck;
             var grows = _track.GrownAtMs > 0 && group.AtMs - _track.GrownAtMs < GrowthWindows * memory.WindowMs;
             return group.Members.Count == 0 && grows && partition.Lag.Committed is not null ? Condition.NoMembers : Condition.Stopped;
         }

@@ -56,6 +56,10 @@ public sealed record GroupMemory(long WindowMs)
                     _ when sample.IsHeld || ExpectedDelay.Covers(sample, partition, WindowMs) => LagTrack.Untracked,
                     _ => before.After(new(sample.AtMs, partition.Position, partition.EndOffset, topicEnd), partition.IsBlocked, WindowMs),
                 };
+                if (before.IsWorkedOff(partition.Position, sample.AtMs, WindowMs))
+                    track = track with { WorkedOffAtMs = sample.AtMs };
+                else if (track.WorkedOffAtMs is null && sample.AtMs - before.WorkedOffAtMs < WindowMs)
+                    track = track with { WorkedOffAtMs = before.WorkedOffAtMs };
                 // A consumer that has caught up may stand before the marker of the last transaction.
                 var lost = partition.LogStartOffset - partition.Lag.Committed ?? 0;
                 var loss = lost > 1 || (lost == 1 && before.Marks.Count > 0) ? new RecordLoss(lost, sample.AtMs) : before.Loss;
@@ -101,6 +105,14 @@ public sealed record LagTrack(IReadOnlyList<LagMark> Marks, bool KeptUp)
     public long GrownAtMs { get; init; }
 
     public RecordLoss? Loss { get; init; }
+
+    /// <summary>When the group last moved through a backlog here. To keep up with new records does not count.</summary>
+    public long? WorkedOffAtMs { get; init; }
+
+    internal bool IsWorkedOff(long position, long atMs, long windowMs) =>
+        Marks is [.., var last]
+        && position > last.Position
+        && (position < last.EndOffset || !KeptUp || Marks.Count > 1 || atMs - last.AtMs >= windowMs);
 
     internal LagTrack After(LagMark now, bool isBlocked, long windowMs)
     {

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
@@ -73,6 +74,55 @@ public sealed class VerdictTests
         Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict!.Partitions.Count));
         Assert.InRange(network.RequestCount - before - forOneRound, forOneRound + 2, forOneRound * 3);
         Assert.Equal(500, (await admin.Notes.WithVerdictsAsync(groups[..11]))[^1]!.Verdict!.Partitions.Count);
+    }
+
+    [KafkaStreamsFact]
+    public Task A_slow_member_of_Java_is_stuck_only_at_a_record_that_hangs() => CheckSlowMemberAsync(ClientHabits.Java);
+
+    [Fact]
+    public Task Slow_members_of_librdkafka_and_kafkajs_are_stuck_only_at_a_record_that_hangs() =>
+        Task.WhenAll(CheckSlowMemberAsync(ClientHabits.Librdkafka), CheckSlowMemberAsync(ClientHabits.KafkaJs));
+
+    /// <summary>The last partition waits for its turn for longer than the window.</summary>
+    private static async Task CheckSlowMemberAsync(string library)
+    {
+        await using var node = await BrokerProcess.StartAsync(
+            "offsets.topic.num.partitions=1",
+            "group.initial.rebalance.delay.ms=0",
+            "logcluster.diagnosis.window.ms=6000"
+        );
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create slow --partitions 4");
+        for (var partition = 0; partition < 4; partition++)
+            await logctl.LinesAsync($"produce slow -p {partition}", string.Join('\n', Enumerable.Repeat("sleep3", 1_000)));
+        await logctl.LinesAsync("offsets reset slow --topic slow --to 0 --execute");
+        using var admin = new AdminClient(
+            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+        );
+        await using var member = new ClientHabits(node.Bootstrap, "slow").StartMember(library, new());
+
+        // A busy machine may really stop the member. So only a verdict right after a commit counts.
+        var (committed, sinceLastLook) = (0L, Stopwatch.StartNew());
+        await Wait.UntilAsync(
+            async () =>
+            {
+                var (before, clock) = (committed, sinceLastLook);
+                sinceLastLook = Stopwatch.StartNew();
+                committed = await CommittedAsync();
+                Assert.False(
+                    committed > before && await ConditionAsync() == "Stuck" && clock.Elapsed.TotalSeconds < 3,
+                    $"{library} at {committed}"
+                );
+                return committed == 4_000;
+            },
+            patience: Wait.LongPatience
+        );
+        await logctl.LinesAsync("produce slow -p 0", "sleep12000\nnext");
+        await Wait.ForAsync(ConditionAsync, condition => condition == "Stuck");
+
+        async Task<long> CommittedAsync() => (await admin.Commits.FetchAsync("slow")).Values.Sum(commit => commit.Offset);
+
+        async Task<string> ConditionAsync() => (await admin.Notes.FetchAsync("slow", withVerdict: true))!.Verdict!.Condition;
     }
 
     [Fact]

@@ -53,6 +53,8 @@ internal sealed class ClientHabits(string bootstrap, string topic)
             if (read is not null)
             {
                 printed.Enqueue(read.Message.Value);
+                if (read.Message.Value.StartsWith("sleep", StringComparison.Ordinal))
+                    RealTime.Pass(int.Parse(read.Message.Value["sleep".Length..]));
                 offsets[read.TopicPartition] = new(read.TopicPartition, read.Offset + 1);
             }
 

@@ -1,6 +1,7 @@
 // What applications do with the Java client at its defaults. kafkajs-habits.cjs does the same.
 //   produce BOOTSTRAP TOPIC   writes each line of the input: KEY VALUE HEADER=TEXT...
-//   member BOOTSTRAP TOPIC    prints values as a member of the group TOPIC, and commits all offsets that it remembers after each poll
+//   member BOOTSTRAP TOPIC    prints values as a member of the group TOPIC, and commits all offsets that it remembers after each poll;
+//                             a value such as sleep5 takes so many milliseconds
 //   worker BOOTSTRAP TOPIC    prints values as a member of the share group TOPIC, rejects "poison", releases "busy", and commits after each poll
 import java.io.*;
 import java.time.Duration;
@@ -34,13 +35,15 @@ public class Habits {
         }
     }
 
-    static void member(Map<String, Object> settings, String topic) {
+    static void member(Map<String, Object> settings, String topic) throws Exception {
         var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
         var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
         consumer.subscribe(List.of(topic));
         while (true) {
             for (var record : consumer.poll(Duration.ofMillis(100))) {
                 System.out.println(record.value());
+                if (record.value().startsWith("sleep"))
+                    Thread.sleep(Integer.parseInt(record.value().substring(5)));
                 offsets.put(new TopicPartition(topic, record.partition()), new OffsetAndMetadata(record.offset() + 1));
             }
             try {

@@ -21,6 +21,7 @@ async function member() {
   await consumer.run({
     eachMessage: async ({ partition, message }) => {
       console.log(`${message.value}`)
+      if (`${message.value}`.startsWith('sleep')) await new Promise(resolve => setTimeout(resolve, Number(`${message.value}`.slice(5))))
       offsets.set(partition, { topic, partition, offset: `${Number(message.offset) + 1}` })
     },
   })

@@ -5,12 +5,10 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Libraries.Tests.Core;
 
 /// <summary>
-/// Half an hour of one member and one partition, with the default window. Positions and ends are functions of the second.
+/// Half an hour of one member, with the default window. Positions and ends are functions of the second.
 /// </summary>
 public sealed class GroupJudgeTests
 {
-    private static readonly TopicPartition Orders = new("orders", 0);
-
     [Fact]
     public void A_sink_that_commits_once_a_minute_stays_healthy()
     {
@@ -63,18 +61,54 @@ public sealed class GroupJudgeTests
         Assert.Equal(Condition.Stuck, Course(_ => null, second => second < 600 ? 9 : 10)[^1]);
     }
 
+    [Theory]
+    [InlineData(4, 5_000)]
+    [InlineData(150, 100)]
+    public void A_member_that_works_off_one_partition_after_the_other_is_stuck_only_when_it_stops(int partitionCount, long backlog)
+    {
+        Assert.DoesNotContain(Condition.Stuck, CourseUntil(long.MaxValue));
+        Assert.Equal(Condition.Stuck, CourseUntil(600)[^1]);
+
+        List<Condition> CourseUntil(long lastSecond) =>
+            Course(partitionCount, (second, index) =>
+                (Math.Clamp((Math.Min(second, lastSecond) * 10) - (index * backlog), 0, backlog), backlog)
+            );
+    }
+
+    [Fact]
+    public void A_partition_is_stuck_while_its_member_keeps_up_with_another()
+    {
+        Assert.Equal(Condition.Stuck, Course(2, (second, index) => (index == 0 ? 5 : second * 100, (second + 5) * 100))[^1]);
+    }
+
+    private static List<Condition> Course(Func<long, long?> committed, Func<long, long> end, Func<long, string?>? joining = null) =>
+        Course(1, (second, _) => (committed(second), end(second)), joining);
+
     /// <summary>Each change of the verdict. All records have old timestamps.</summary>
-    private static List<Condition> Course(Func<long, long?> committed, Func<long, long> end, Func<long, string?>? joining = null)
+    private static List<Condition> Course(
+        int partitionCount,
+        Func<long, int, (long? Committed, long End)> offsets,
+        Func<long, string?>? joining = null
+    )
     {
         var (memory, course) = (new GroupMemory(120_000), new List<Condition>());
         for (var second = 0L; second < 1_800; second += 15)
         {
             var nowMs = 1_000_000_000 + (second * 1000);
-            var partition = new PartitionSample(PartitionLag.Of(Orders, committed(second), 0, end(second)), 0, end(second)).WithFirstRecord(
-                0,
-                nowMs
+            var partitions = (
+                from index in Enumerable.Range(0, partitionCount)
+                let at = offsets(second, index)
+                select new PartitionSample(PartitionLag.Of(new("orders", index), at.Committed, 0, at.End), 0, at.End).WithFirstRecord(
+                    0,
+                    nowMs
+                )
+            ).ToList();
+            var sample = new GroupSample(
+                "billing",
+                nowMs,
+                [new("member", "app", partitions.ConvertAll(partition => partition.Id))],
+                partitions
             );
-            var sample = new GroupSample("billing", nowMs, [new("member", "app", [Orders])], [partition]);
             memory = (joining?.Invoke(second) is { } client ? memory.After(new ClientJoin(nowMs, client)) : memory).After(sample);
             if (GroupJudge.Judge(sample, memory).Condition is var now && (course is [] || course[^1] != now))
                 course.Add(now);
