@@ -9,6 +9,7 @@ namespace LogCluster.Broker.Tests.Effects;
 internal static class CoordinatorEffects
 {
     private const string Offsets = "__consumer_offsets";
+    private const string ShareStates = "__share_group_state";
     private const string Transactions = "__transaction_state";
 
     private const string OffsetsCheck = "offsets.retention.check.interval.ms";
@@ -46,6 +47,18 @@ internal static class CoordinatorEffects
             },
             new("transaction.state.log.segment.bytes", "2000000", Setting(Transactions, "segment.bytes"), "2000000"),
             new("transaction.state.log.min.isr", "2", Setting(Transactions, "min.insync.replicas"), "2"),
+            new("share.coordinator.state.topic.num.partitions", "3", Shape(ShareStates, topic => topic.Partitions.Count), 3),
+            new(
+                "share.coordinator.state.topic.replication.factor",
+                "1",
+                Shape(ShareStates, topic => topic.Partitions[0].Replicas.Length),
+                1
+            )
+            {
+                Replicas = [1, 2],
+            },
+            new("share.coordinator.state.topic.segment.bytes", "2000000", Setting(ShareStates, "segment.bytes"), "2000000"),
+            new("share.coordinator.state.topic.min.isr", "1", Setting(ShareStates, "min.insync.replicas"), "1"),
         ];
 
     private static Task<object> JoinAsync(Trial trial, int members) =>
@@ -91,8 +104,11 @@ internal static class CoordinatorEffects
 
     private static async Task<MetadataImage> CreateInternalTopicsAsync(Trial trial)
     {
-        foreach (var type in (sbyte[])[0, 1])
-            await trial.CallAsync(new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = ["any"] }, version: 6);
+        foreach (var type in (sbyte[])[0, 1, 2])
+            await trial.CallAsync(
+                new FindCoordinatorRequest { KeyType = type, CoordinatorKeys = [$"any:{Uuid.MetadataTopic}:0"] },
+                version: 6
+            );
         await trial.WaitAsync(1);
         return trial.Cluster.Image;
     }

@@ -149,7 +149,6 @@ public sealed class KeyEffectTests
                 "group.share.record.lock.duration.ms",
                 "share.auto.offset.reset",
                 "share.coordinator.snapshot.update.records.per.snapshot",
-                "share.coordinator.state.topic.num.partitions",
                 "share.coordinator.state.topic.prune.interval.ms",
                 "share.delivery.count.limit",
                 "share.isolation.level",

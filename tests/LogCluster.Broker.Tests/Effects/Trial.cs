@@ -22,6 +22,7 @@ internal sealed class Trial : IDisposable
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("transaction.state.log.min.isr", "1"),
+        ("share.coordinator.state.topic.num.partitions", "1"),
     ];
 
     private readonly int _nodeCount;
