@@ -80,6 +80,8 @@ public static class EventIds
     public const int ReplicaMoved = 3023;
     public const int ReplicaMoveFailed = 3024;
     public const int DirectoryMissing = 3025;
+    public const int RetentionDeleted = 3030;
+    public const int RecordsRemoved = 3031;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

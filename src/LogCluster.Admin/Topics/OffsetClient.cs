@@ -72,6 +72,7 @@ public sealed class OffsetClient(Cluster cluster)
             ReplicaId = -1,
             IsolationLevel = (sbyte)(isCommittedOnly ? 1 : 0),
             TimeoutMs = cluster.TimeoutMs,
+            WantsRemovals = partitions.Any(id => timestamps[id] == Earliest),
         };
         foreach (var (topic, indexes) in partitions.ByTopic())
         {
@@ -95,7 +96,12 @@ public sealed class OffsetClient(Cluster cluster)
 
                 partition.ErrorCode.ThrowIfError($"{id}");
                 lock (found)
-                    found[id] = new ListedOffset(partition.Offset, partition.Timestamp, partition.LeaderEpoch);
+                    found[id] = new ListedOffset(partition.Offset, partition.Timestamp, partition.LeaderEpoch)
+                    {
+                        LastRemoval = partition.LastRemoval is { } last
+                            ? new((RemovalCause)last.Cause, last.FromOffset, last.EndOffset, last.Timestamp)
+                            : null,
+                    };
             }
         }
 
@@ -106,4 +112,8 @@ public sealed class OffsetClient(Cluster cluster)
 /// <summary>
 /// A result of ListOffsets. The offset is -1 if no record is late enough. The timestamp is in ms, or -1 if there is none.
 /// </summary>
-public readonly record struct ListedOffset(long Offset, long TimestampMs, int LeaderEpoch);
+public readonly record struct ListedOffset(long Offset, long TimestampMs, int LeaderEpoch)
+{
+    /// <summary>With the earliest offset: what the leader has last removed since its start. Null if nothing, and on Apache Kafka.</summary>
+    public RecordRemoval? LastRemoval { get; init; }
+}

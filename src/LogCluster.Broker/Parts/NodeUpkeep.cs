@@ -1,4 +1,5 @@
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
@@ -16,7 +17,13 @@ internal sealed class NodeUpkeep : INodePart, IDisposable
     public NodeUpkeep(PartEnvironment node, ChangedPartitions changed, LiveConfig live)
     {
         _loops = node.Runtime.Loops;
-        _maintenance = new LogMaintenance(node.Partitions, changed, node.Partitions.Directories, node.Config, node.Runtime);
+        var removals = new RemovalReports(
+            node.Runtime.Time,
+            node.Runtime.Logging.Of(LogArea.Storage),
+            node.Metrics?.Meter,
+            node.Config.MetricsTopicsMax
+        );
+        _maintenance = new LogMaintenance(node.Partitions, changed, node.Partitions.Directories, removals, node.Config, node.Runtime);
         _cleaner = new LogCleaner(node.Partitions, live, node.Runtime);
         _scrubber = new LogScrubber(node.Partitions, live, node.Runtime);
         node.Metrics?.Observe(_cleaner);

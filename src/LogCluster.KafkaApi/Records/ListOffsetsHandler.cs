@@ -98,6 +98,14 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
             response.ErrorCode = ErrorCode.UnsupportedVersion;
         if (response.ErrorCode != ErrorCode.None)
             return response;
+        if (request.WantsRemovals && partition.Log.LastRemoval is { } last)
+            response.LastRemoval = new()
+            {
+                Cause = (sbyte)last.Cause,
+                FromOffset = last.FromOffset,
+                EndOffset = last.EndOffset,
+                Timestamp = last.WallClockMs,
+            };
         if (wanted.FromOffset >= 0)
         {
             (response.Offset, response.Timestamp) = search.Find(partition, wanted.FromOffset);

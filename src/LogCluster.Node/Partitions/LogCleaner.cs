@@ -218,6 +218,8 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
             (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
         }
 
+        if (compaction.BytesWritten < compaction.BytesRead)
+            partition.Log.Retention.Removals.Add(RemovalCause.Compaction, partition.Log.LogStartOffset, range.EndOffset);
         LogCompacted(
             partition.TopicPartition,
             compaction.BytesRead,

@@ -27,6 +27,7 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly PartitionTable _partitions;
     private readonly ChangedPartitions _changed;
     private readonly LogDirectorySet _directories;
+    private readonly RemovalReports _removals;
     private readonly TimeProvider _time;
     private readonly NodeFailures _failures;
     private readonly ILogger _logger;
@@ -50,12 +51,14 @@ public sealed partial class LogMaintenance : IDisposable
         PartitionTable partitions,
         ChangedPartitions changed,
         LogDirectorySet directories,
+        RemovalReports removals,
         NodeConfig config,
         NodeRuntime runtime
     )
     {
         _partitions = partitions;
         _changed = changed;
+        _removals = removals;
         _directories = directories;
         _time = runtime.Time;
         _failures = runtime.Failures;
@@ -125,6 +128,8 @@ public sealed partial class LogMaintenance : IDisposable
         {
             foreach (var partition in _partitions.All.Where(partition => partition.Log.Config.Compacts && !partition.IsOffline))
                 Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(MonotonicMs));
+            foreach (var partition in _partitions.All)
+                _removals.Report(partition);
             // A volume that comes too late is mounted in just these first seconds.
             FindFull();
             await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
@@ -189,6 +194,7 @@ public sealed partial class LogMaintenance : IDisposable
         Try(upkeep.Partition.TopicPartition.ToString(), () =>
             _recoveryPoints.IsUrgent |= upkeep.Run(monotonicMs, _time.WallClockMs(), out dueMs)
         );
+        _removals.Report(upkeep.Partition);
         Enqueue(upkeep, dueMs);
     }
 
@@ -205,6 +211,7 @@ public sealed partial class LogMaintenance : IDisposable
                     partition.DeleteOldSegments(_time.WallClockMs());
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
+            _removals.Report(partition);
         }
 
         Try("deletion of directories", () => directory.PurgeDeleted(long.MaxValue));

@@ -104,7 +104,7 @@ public sealed class FollowerAppends
         _core.OnFollowed(response.HighWatermark, Log.LogEndOffset);
         _partition.PublishHighWatermark();
         return response.LogStartOffset > Log.LogStartOffset && response.LogStartOffset <= Log.LogEndOffset
-            ? Log.Retention.AdvanceLogStartOffset(response.LogStartOffset)
+            ? Log.Retention.AdvanceLogStartOffset(response.LogStartOffset, RemovalCause.Leader)
             : ErrorCode.None;
     }
 

@@ -394,7 +394,7 @@ public sealed class Partition
     /// replicas; the monitor is null when no other replica has to follow.
     /// </summary>
     /// <param name="offset"><see cref="RecordDeletion.UpToHighWatermark"/> deletes everything that is committed.</param>
-    public (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset)
+    public (ErrorCode Error, long Offset, OffsetMonitor? LowWatermark) DeleteBelow(long offset, RemovalCause cause = RemovalCause.Done)
     {
         lock (_lock)
         {
@@ -406,7 +406,7 @@ public sealed class Partition
                 return (ErrorCode.OffsetOutOfRange, offset, null);
             try
             {
-                var refused = Log.Retention.AdvanceLogStartOffset(target);
+                var refused = Log.Retention.AdvanceLogStartOffset(target, cause);
                 NotifyWatches();
                 SignalChange();
                 if (leader.ReplicaCount == 1)

@@ -22,7 +22,7 @@ public static class RecordDeletion
             return (fault, NoOffset);
         if (!partition.Settings.Log.DeletesByRetention)
             return (ErrorCode.PolicyViolation, NoOffset);
-        var (error, target, lowWatermark) = partition.DeleteBelow(offset);
+        var (error, target, lowWatermark) = partition.DeleteBelow(offset, RemovalCause.Request);
         if (error != ErrorCode.None)
             return (error, NoOffset);
         if (lowWatermark is null)

@@ -276,6 +276,9 @@ public sealed class PartitionLog : IDisposable
             _local.ForgetTransactionsBelow(highWatermark);
     }
 
+    /// <inheritdoc cref="RemovalNotes.Last"/>
+    public RecordRemoval? LastRemoval => Retention.Removals.Last;
+
     /// <summary>
     /// The producers that have not expired (DescribeProducers). After a start the log keeps the others for up to an hour, only to recognise
     /// their retries.

@@ -19,7 +19,7 @@ public sealed class GuardedMembersTests
     {
         ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "TopicPartition"],
         ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffset"],
-        ["PartitionLog"] = ["GetActiveProducers", "LeaderEpochs", "LogEndOffset", "RecoveryReport", "SizeBytes"],
+        ["PartitionLog"] = ["GetActiveProducers", "LastRemoval", "LeaderEpochs", "LogEndOffset", "RecoveryReport", "SizeBytes"],
         ["LeaderAppends"] = [],
         ["FollowerAppends"] = [],
         ["RecordDeletion"] = [],

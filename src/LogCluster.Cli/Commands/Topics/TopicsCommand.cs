@@ -96,6 +96,7 @@ internal static class TopicsDescribeCommand
         "logEndOffset",
     ];
     private static readonly string[] TimedColumns = ["offset"];
+    private static readonly string[] RemovalColumns = ["lastRemoval", "removedOffsets", "removedBecause"];
 
     public static LogctlCommand Create(CommonOptions common)
     {
@@ -152,9 +153,11 @@ internal static class TopicsDescribeCommand
         var timed = timestamp is { } time
             ? await context.Admin.Offsets.FindKnownAsync(places.Where(place => starts.ContainsKey(place.Id)), time)
             : [];
+        // Most tables need no columns for removals. Scripts always get them.
+        var showsRemovals = context.Format != OutputFormat.Table || starts.Values.Any(start => start.LastRemoval is not null);
         using var rows = context.List(
             filter.IsGiven(context) ? "No such partitions." : "No topics.",
-            [.. Columns, .. timestamp is null ? [] : TimedColumns]
+            [.. Columns, .. timestamp is null ? [] : TimedColumns, .. showsRemovals ? RemovalColumns : []]
         );
         foreach (var (id, partition) in places)
         {
@@ -171,9 +174,15 @@ internal static class TopicsDescribeCommand
                 OffsetOf(starts, id),
                 OffsetOf(ends, id),
                 .. timestamp is null ? Array.Empty<object?>() : [OffsetOf(timed, id)],
+                .. showsRemovals ? CellsOf(starts.GetValueOrDefault(id).LastRemoval) : [],
             ]);
         }
     }
+
+    private static object?[] CellsOf(RecordRemoval? removal) =>
+        removal is null
+            ? [null, null, null]
+            : [TimeText.ToIso(removal.WallClockMs), $"{removal.FromOffset}-{removal.EndOffset - 1}", removal.Reason];
 
     private static long? OffsetOf(SortedDictionary<TopicPartition, ListedOffset> offsets, TopicPartition partition) =>
         offsets.TryGetValue(partition, out var found) && found.Offset >= 0 ? found.Offset : null;

@@ -9,12 +9,15 @@ public sealed class LogRetention
 
     internal LogRetention(LocalLog log) => _log = log;
 
+    public RemovalNotes Removals { get; } = new();
+
     /// <summary>
     /// Hides all records below the offset (DeleteRecords, KIP-107); the next <see cref="DeleteOldSegments"/> deletes their segments. Only
     /// the log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log
     /// start offset.
     /// </summary>
-    public ErrorCode AdvanceLogStartOffset(long offset)
+    /// <param name="cause">Null if it only repeats an earlier removal, as a recovery does.</param>
+    public ErrorCode AdvanceLogStartOffset(long offset, RemovalCause? cause = null)
     {
         lock (_log.Sync)
         {
@@ -23,6 +26,8 @@ public sealed class LogRetention
                 return ErrorCode.OffsetOutOfRange;
             if (offset > _log.View.LogStartOffset)
             {
+                if (cause is not null)
+                    Removals.Add(cause.Value, _log.View.LogStartOffset, offset);
                 _log.PublishWith(offset);
                 _log.ChangeOrFail(OnLogStartAdvanced);
             }
@@ -71,6 +76,7 @@ public sealed class LogRetention
         {
             _log.CheckUsable();
             var count = RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
+            var removals = Describe(count, wallClockMs);
             if (count == _log.View.Segments.Length)
             {
                 var hasRolled = TryRoll(wallClockMs);
@@ -87,12 +93,33 @@ public sealed class LogRetention
             }
             finally
             {
+                foreach (var removal in removals[..renamed])
+                    Removals.Add(removal.Cause, removal.FromOffset, removal.EndOffset);
                 if (renamed > 0)
                     _log.ChangeOrFail(() => RemoveFirstSegments(renamed));
             }
 
             return count;
         }
+    }
+
+    /// <summary>Records below the log start offset were removed earlier, although their segment goes only now.</summary>
+    private List<RecordRemoval> Describe(int segmentCount, long wallClockMs)
+    {
+        var (view, removals) = (_log.View, new List<RecordRemoval>());
+        for (var index = 0; index < segmentCount; index++)
+        {
+            var isOld = _log.Config.RetentionMs >= 0 && wallClockMs - view.NewestMsOf(index) > _log.Config.RetentionMs;
+            removals.Add(
+                new(
+                    isOld ? RemovalCause.Time : RemovalCause.Size,
+                    Math.Max(view.LogStartOffset, view.Segments[index].BaseOffset),
+                    view.EndOffsetOf(index)
+                )
+            );
+        }
+
+        return removals;
     }
 
     /// <summary>Rolls before the active segment is deleted. False on a full disk without room for even the smallest file.</summary>

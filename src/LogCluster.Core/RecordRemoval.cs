@@ -1,0 +1,31 @@
+namespace LogCluster.Core;
+
+/// <summary>Records that a log has removed on purpose: all from one offset to below another, or with compaction some of them.</summary>
+/// <param name="WallClockMs">When the node noticed it, within about a second.</param>
+public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long EndOffset, long WallClockMs = 0)
+{
+    /// <summary>The cause as the end of a sentence, for the node's log and for tools.</summary>
+    public string Reason =>
+        Cause switch
+        {
+            RemovalCause.Time => "their timestamps were older than retention.ms",
+            RemovalCause.Size => "the log was larger than retention.bytes",
+            RemovalCause.Request => "a client asked for it with DeleteRecords",
+            RemovalCause.Leader => "the leader had removed them",
+            RemovalCause.Compaction => "compaction keeps only the last record of each key",
+            _ => "the node was done with them",
+        };
+}
+
+/// <summary>Why records were removed. The numbers are on the wire, and the names in lower case are labels of a metric.</summary>
+public enum RemovalCause
+{
+    Time = 0,
+    Size = 1,
+    Request = 2,
+    Leader = 3,
+    Compaction = 4,
+
+    /// <summary>An exchange or a share coordinator has trimmed its own log.</summary>
+    Done = 5,
+}

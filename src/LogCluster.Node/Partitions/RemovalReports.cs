@@ -1,0 +1,47 @@
+using System.Diagnostics.Metrics;
+using LogCluster.Core;
+using LogCluster.Node.Runtime;
+using LogCluster.Replication.InSync;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>Logs and counts which records the replicas of this node have removed, and why. Thread-safe.</summary>
+/// <param name="meter">Null on a node without metrics.</param>
+public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Meter? meter, int topicsMax)
+{
+    private readonly BoundedLabel _topics = new("topic", topicsMax);
+    private readonly Counter<long>? _removals = meter?.CreateCounter<long>(
+        "logcluster.log.removals",
+        null,
+        "Times that a replica removed records: by time, size, request, leader or compaction, or because the node was done with them."
+    );
+
+    /// <summary>Reports what the partition has removed since the last call.</summary>
+    internal void Report(Partition partition)
+    {
+        foreach (var removal in partition.Log.Retention.Removals.Take(time.WallClockMs()))
+        {
+            _removals?.Add(1, _topics.Of(partition.TopicPartition.Topic), new("cause", removal.Cause.ToString().ToLowerInvariant()));
+            // Retention has an event of its own, so that many lines about the routine cannot crowd it out.
+            if (removal.Cause is RemovalCause.Time or RemovalCause.Size)
+                LogRetentionDeleted(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
+            else
+                LogRecordsRemoved(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
+        }
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.RetentionDeleted,
+        Level = LogLevel.Information,
+        Message = "Retention deleted the records of {Partition} from offset {Offset} to {LastOffset}: {Reason}"
+    )]
+    private partial void LogRetentionDeleted(TopicPartition partition, long offset, long lastOffset, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.RecordsRemoved,
+        Level = LogLevel.Information,
+        Message = "Removed records of {Partition} from offset {Offset} to {LastOffset}: {Reason}"
+    )]
+    private partial void LogRecordsRemoved(TopicPartition partition, long offset, long lastOffset, string reason);
+}
