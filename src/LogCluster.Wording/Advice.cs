@@ -54,8 +54,21 @@ public static class Advice
         var headless = gaps.HasNoController ? "the controllers have no majority" : null;
         var leaderless = gaps.HasLeaderless ? "some partitions have no leader" : null;
         var missing = new[] { ClusterGaps.Silence(gaps.SilentBrokers), headless, leaderless }.OfType<string>().ToList();
+        missing.AddRange(gaps.OfflineStates.GroupBy(state => state.Kind, state => SafeText.Escape(state.Name), Offline));
         if (missing.Count > 0)
             sentences.Add($"{introduction}{string.Join(", and ", missing)}.");
         return sentences.Count == 0 ? null : string.Join(' ', sentences);
+    }
+
+    private static string Offline(OfflineKind kind, IEnumerable<string> names)
+    {
+        var named = Excerpt.OfNames([.. names.Order(StringComparer.Ordinal)]);
+        return kind switch
+        {
+            OfflineKind.Groups => $"the groups in {named} are offline",
+            OfflineKind.Transactions => $"the transactions in {named} are offline",
+            OfflineKind.QueueState => $"a part of the state of share group {named} is offline",
+            _ => $"the notes on redrives of {named} are offline, so all its dead letters count as open",
+        };
     }
 }

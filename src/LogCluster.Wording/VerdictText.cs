@@ -93,6 +93,10 @@ public sealed record VerdictText(string Sentence, string? Next)
                 $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before it committed them",
                 lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
             ),
+            _ when diagnosed.Description.IsQueue && lag.EndOffset is not null => (
+                $"cannot be judged: its state for {place} is offline",
+                "health"
+            ),
             _ => ($"cannot be judged: no leader of {place} responds", "health"),
         };
     }

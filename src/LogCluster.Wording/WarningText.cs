@@ -29,6 +29,7 @@ public static class WarningText
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
             PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
+            PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
             PlanWarning.GroupsUnchecked w => $"{Units.Count(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records."

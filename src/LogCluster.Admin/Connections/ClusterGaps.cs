@@ -6,7 +6,8 @@ public sealed record ClusterGaps(
     bool HasNoController,
     bool HasLeaderless,
     WrongAdvertisedAddress? WrongAddress,
-    IReadOnlyList<GroupReadFromReplica> GroupsReadFromReplicas
+    IReadOnlyList<GroupReadFromReplica> GroupsReadFromReplicas,
+    IReadOnlyList<OfflineState> OfflineStates
 )
 {
     /// <summary>Names silent brokers, as in <c>brokers 2 and 3 do not respond</c>; null if there are none.</summary>
@@ -22,11 +23,31 @@ public sealed record ClusterGaps(
 /// <summary>A group without a coordinator. Its offsets come from a replica, which may lack the last commits.</summary>
 public sealed record GroupReadFromReplica(string Group, NodeId Replica, NoCoordinatorException Cause);
 
+/// <summary>Something that a partition of an internal topic stores, while that partition has no leader.</summary>
+public sealed record OfflineState(OfflineKind Kind, string Name);
+
+/// <summary>What is offline, and so what the name of an <see cref="OfflineState"/> means.</summary>
+public enum OfflineKind
+{
+    /// <summary>All groups of the named partition.</summary>
+    Groups,
+
+    /// <summary>All transactions of the named partition.</summary>
+    Transactions,
+
+    /// <summary>The positions of the named share group in some of its partitions.</summary>
+    QueueState,
+
+    /// <summary>Which dead letters of the named topic were sent back.</summary>
+    Redrives,
+}
+
 /// <summary>Collects the gaps that the calls of one client meet, until a report or the caller takes them. Thread-safe.</summary>
 public sealed class GapCollector
 {
     private readonly SortedSet<int> _brokers = [];
     private readonly List<GroupReadFromReplica> _copied = [];
+    private readonly HashSet<OfflineState> _offline = [];
     private volatile bool _hasNoController;
     private volatile bool _hasLeaderless;
 
@@ -65,6 +86,12 @@ public sealed class GapCollector
             _copied.Add(group);
     }
 
+    public void AddOffline(OfflineState state)
+    {
+        lock (_brokers)
+            _offline.Add(state);
+    }
+
     internal void MoveTo(GapCollector other) => other.Add(Take());
 
     /// <summary>Adds the gaps of a report that is part of a larger result.</summary>
@@ -74,6 +101,7 @@ public sealed class GapCollector
         {
             _brokers.UnionWith(gaps.SilentBrokers);
             _copied.AddRange(gaps.GroupsReadFromReplicas);
+            _offline.UnionWith(gaps.OfflineStates);
             HasNoController |= gaps.HasNoController;
             HasLeaderless |= gaps.HasLeaderless;
             WrongAddress ??= gaps.WrongAddress;
@@ -85,7 +113,8 @@ public sealed class GapCollector
     {
         lock (_brokers)
         {
-            var gaps = new ClusterGaps([.. _brokers], HasNoController, HasLeaderless, WrongAddress, [.. _copied]);
+            var gaps = new ClusterGaps([.. _brokers], HasNoController, HasLeaderless, WrongAddress, [.. _copied], [.. _offline]);
+            _offline.Clear();
             _brokers.Clear();
             _copied.Clear();
             (HasNoController, HasLeaderless, WrongAddress, RunningElsewhere) = (false, false, null, null);

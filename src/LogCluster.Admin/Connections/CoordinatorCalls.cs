@@ -123,6 +123,23 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return (found.ErrorCode, new NodeId(found.NodeId));
     }
 
+    /// <summary>True if the partition of a group has no leader, so that a display need not wait for its coordinator.</summary>
+    public async Task<bool> IsOfflineAsync(string group)
+    {
+        var (error, _) = await cluster.CallAnyAsync(any => FindAsync(any, CoordinatorKind.Group, group));
+        return error == ErrorCode.CoordinatorNotAvailable && await FindLostAsync(CoordinatorKind.Group, group) is { HasLeader: false };
+    }
+
+    /// <summary>The brokers to ask for all groups or transactions. None has those of an offline partition, so that is a gap.</summary>
+    public async Task<IEnumerable<BrokerInfo>> ListBrokersAsync(CoordinatorKind kind)
+    {
+        // To name the internal topic would be a denial in the audit log for each user who may not see it.
+        var metadata = await cluster.DescribeAsync(null);
+        foreach (var place in metadata.Topics.GetValueOrDefault(kind.Topic)?.Places.Where(place => place.Info.Leader == NodeId.None) ?? [])
+            cluster.Gaps.AddOffline(new(kind == CoordinatorKind.Group ? OfflineKind.Groups : OfflineKind.Transactions, $"{place.Id}"));
+        return metadata.Brokers.Values;
+    }
+
     /// <summary>Finds out why a group or transaction has no working coordinator; null if its partition is healthy or absent.</summary>
     public async Task<LostCoordinator?> FindLostAsync(CoordinatorKind kind, string name)
     {

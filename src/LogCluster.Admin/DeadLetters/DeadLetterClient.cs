@@ -34,7 +34,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     )
     {
         var fetcher = await query.OpenAsync(admin);
-        var ledger = await RedriveLedger.ReadIfAllowedAsync(admin, query.Topic);
+        var ledger = await RedriveLedger.ReadForDisplayAsync(admin, query.Topic);
         await foreach (var letter in fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(query.Filter.Matches))
             yield return (letter, ledger.Covers(letter));
     }

@@ -20,9 +20,14 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
         return new(offsets.ToDictionary(entry => entry.Key, entry => RedriveRuns.Decode(entry.Value.Metadata)));
     }
 
-    /// <summary>A user may look at dead letters without a permission for the group.</summary>
-    public static async Task<RedriveLedger> ReadIfAllowedAsync(AdminClient admin, string topic) =>
-        await ReadAsync(admin, topic).IfAllowedAsync() ?? new([]);
+    /// <summary>A user may look at dead letters without a permission for the group, and while the group is offline.</summary>
+    public static async Task<RedriveLedger> ReadForDisplayAsync(AdminClient admin, string topic)
+    {
+        if (!await admin.Cluster.Coordinators.IsOfflineAsync(GroupOf(topic)))
+            return await ReadAsync(admin, topic).IfAllowedAsync() ?? new([]);
+        admin.Cluster.Gaps.AddOffline(new(OfflineKind.Redrives, topic));
+        return new([]);
+    }
 
     public bool Covers(DeadLetter letter) => runs.GetValueOrDefault(letter.Record.Partition, []).Exists(run => run.Covers(letter));
 

@@ -55,14 +55,17 @@ public sealed class CommitClient(Cluster cluster)
         return found;
     }
 
-    /// <summary>Returns the offsets of described groups, in their order. Without a coordinator they come from a replica.</summary>
+    /// <summary>
+    /// Returns the offsets of described groups for a display, in their order. Without a coordinator they come from a replica. Where the
+    /// state of a queue is offline they are <see cref="GroupOffset.Unknown"/>.
+    /// </summary>
     public async Task<List<SortedDictionary<TopicPartition, GroupOffset>>> OfAsync(IReadOnlyList<GroupDescription> groups)
     {
         var fetched = await FetchManyAsync([
             .. groups.Where(group => group is { CopiedOffsets: null, IsQueue: false }).Select(group => group.Group),
         ]);
         foreach (var queue in groups.Where(group => group.IsQueue))
-            fetched[queue.Group] = await _queues.FetchAsync(queue.Group);
+            fetched[queue.Group] = await _queues.FetchAsync(queue.Group, isForDisplay: true);
         return [.. groups.Select(group => group.CopiedOffsets ?? fetched[group.Group])];
     }
 
@@ -243,6 +246,12 @@ public sealed class CommitClient(Cluster cluster)
 /// <summary>A committed offset of a group; the epoch is -1 if there is none.</summary>
 public readonly record struct GroupOffset(long Offset, int LeaderEpoch, string? Metadata)
 {
+    /// <summary>The group reads the partition, but its position cannot be reached now.</summary>
+    public static GroupOffset Unknown { get; } = new(-1, -1, null);
+
+    /// <summary>The offset; null for <see cref="Unknown"/>.</summary>
+    public long? KnownOffset => Offset < 0 ? null : Offset;
+
     /// <summary>The records of a share group by state; null for other groups.</summary>
     public QueueState? Queue { get; init; }
 

@@ -12,7 +12,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     /// </summary>
     public async Task<IReadOnlyList<GroupInfo>> ListAsync()
     {
-        var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
+        var brokers = await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Group);
         var silent = await cluster.FindSilentAsync();
         var lists = await Task.WhenAll(
             brokers

@@ -50,8 +50,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
                 .Select(place =>
                     PartitionLag.Of(
                         place.Id,
-                        committed.TryGetValue(place.Id, out var commit) ? commit.Offset : null,
-                        starts.TryGetValue(place.Id, out var start) ? start.Offset : null,
+                        committed.TryGetValue(place.Id, out var commit) ? commit.KnownOffset : null,
+                        commit != GroupOffset.Unknown && starts.TryGetValue(place.Id, out var start) ? start.Offset : null,
                         ends.TryGetValue(place.Id, out var end) ? end.Offset : null
                     )
                 );

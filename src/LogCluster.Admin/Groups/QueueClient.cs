@@ -7,7 +7,8 @@ namespace LogCluster.Admin.Groups;
 internal sealed class QueueClient(Cluster cluster)
 {
     /// <summary>Returns the start offsets of a share group; none for another type, or on a cluster without share groups.</summary>
-    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group)
+    /// <param name="isForDisplay">Does not wait for states that are offline: those are <see cref="GroupOffset.Unknown"/>, and a gap.</param>
+    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group, bool isForDisplay = false)
     {
         var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
         var error = await cluster.Coordinators.CallAsync(group, async coordinator =>
@@ -26,7 +27,22 @@ internal sealed class QueueClient(Cluster cluster)
                     };
             }
 
-            return response.Body.Groups[0].ErrorCode;
+            var offline = (
+                from topic in response.Body.Groups[0].Topics
+                from partition in topic.Partitions
+                where
+                    partition.ErrorCode != ErrorCode.None
+                    && !partition.ErrorCode.IsDenial()
+                    && partition.ErrorCode != ErrorCode.UnknownTopicOrPartition
+                select new TopicPartition(topic.TopicName, partition.PartitionIndex)
+            ).ToList();
+            if (offline.Count == 0)
+                return response.Body.Groups[0].ErrorCode;
+            if (!isForDisplay)
+                return ErrorCode.CoordinatorNotAvailable;
+            offline.ForEach(id => offsets[id] = GroupOffset.Unknown);
+            cluster.Gaps.AddOffline(new(OfflineKind.QueueState, group));
+            return ErrorCode.None;
         });
         if (error is not (ErrorCode.UnsupportedVersion or ErrorCode.GroupIdNotFound))
             error.ThrowIfError($"Offsets of group {group}");

@@ -14,12 +14,13 @@ internal static class GroupChecks
         var active = groups.Where(group => group.State is not ("Empty" or "Dead")).ToList();
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
-        var queues = groups.Where(group => group.Type == "share").ToList();
+        var described = await admin.Groups.FindManyAsync([.. groups.Select(group => group.Group)]);
+        var queues = described.FindAll(group => group.IsQueue);
         problems.AddRange(await OwnerChecks.RunAsync(admin, queues.Select(queue => ResourceName.Group(queue.Group))));
         foreach (var queue in queues)
         {
             if (
-                (await admin.Commits.FetchAsync(queue.Group))
+                (await admin.Commits.OfAsync([queue]))[0]
                     .Values.Select(offset => offset.Queue?.WaitReason)
                     .FirstOrDefault(text => text?.Length > 0) is
                 { } obstacle
@@ -34,7 +35,6 @@ internal static class GroupChecks
         )
             problems.Add(new Finding.TopologyNotReady(group.Group, [.. (await admin.Cluster.DescribeAsync(group.Subscribed)).Errors.Keys]));
 
-        var described = await admin.Groups.FindManyAsync([.. groups.Select(group => group.Group)]);
         var diagnosed = await new GroupDiagnosis(admin, cancellation).RunAsync(described, observation: TimeSpan.Zero);
         problems.AddRange(
             diagnosed.Where(group => group.Verdict.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))

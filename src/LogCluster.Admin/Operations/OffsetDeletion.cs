@@ -8,7 +8,8 @@ public sealed class OffsetDeletion(AdminClient admin, string group)
 {
     public async Task<OffsetPlan> PlanAsync(Func<TopicPartition, bool> isSelected)
     {
-        var committed = (await admin.Commits.OfAsync([await admin.Groups.DescribeAsync(group)]))[0];
+        await admin.Groups.DescribeAsync(group);
+        var committed = await admin.Commits.FetchAsync(group);
         return committed.Keys.Any(isSelected)
             ? await OffsetPlan.OfAsync(
                 admin,

@@ -14,7 +14,8 @@ public sealed class TopicDeletion(AdminClient admin)
         var names = topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal);
         var extents = await TopicSurvey.RunAsync(admin, topics, withSizes: false);
         var counts = extents.SelectMany(topic => topic.Partitions, (_, partition) => partition.Records).ToList();
-        var (groups, omittedCount) = await admin.Groups.DescribeVisibleAsync();
+        var ((groups, omittedCount), gaps) = await admin.Cluster.WithGapsAsync(admin.Groups.DescribeVisibleAsync);
+        admin.Cluster.Gaps.Add(gaps);
         var readers = groups.Zip(await admin.Commits.OfAsync(groups)).Where(group => group.Second.Keys.Any(id => names.Contains(id.Topic)));
         var exchanges = (await new ExchangeClient(admin).FindAsync()).Where(exchange =>
             names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
@@ -28,6 +29,9 @@ public sealed class TopicDeletion(AdminClient admin)
                 .. topics.Where(topic => topic.IsInternal).Select(topic => new PlanWarning.InternalTopicDeleted(topic.Name)),
                 .. readers.Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
                 .. omittedCount > 0 ? new PlanWarning[] { new PlanWarning.GroupsUnchecked(omittedCount) } : [],
+                .. gaps
+                    .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)
+                    .Select(state => new PlanWarning.GroupsOffline(state.Name)),
                 .. exchanges.Select(exchange => new PlanWarning.ExchangeAffected(exchange.Topic.Name)),
             ],
         };

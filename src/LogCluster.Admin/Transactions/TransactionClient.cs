@@ -18,7 +18,9 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
     /// <param name="openFor">Only transactions that have been open for that long; null for all.</param>
     public async Task<IReadOnlyList<TransactionInfo>> DescribeManyAsync(Predicate<string>? isWanted = null, TimeSpan? openFor = null)
     {
-        var brokers = (await cluster.DescribeAsync([])).Brokers.Values;
+        var brokers = isWanted is null
+            ? await cluster.Coordinators.ListBrokersAsync(CoordinatorKind.Transaction)
+            : (await cluster.DescribeAsync([])).Brokers.Values;
         var silent = await cluster.FindSilentAsync();
         var lists = await Task.WhenAll(
             brokers
@@ -167,7 +169,7 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         var found = new SortedDictionary<TopicPartition, List<string>>();
         if (waiting.Values.All(records => records.Count == 0))
             return found;
-        var names = (await groupClient.ListAsync()).Select(group => group.Group).ToList();
+        var names = (await groupClient.ListAsync()).Where(group => group.Type != "share").Select(group => group.Group).ToList();
         var commits = await commitClient.FetchManyAsync(names);
         foreach (var group in names)
         {

@@ -43,7 +43,8 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
                 ErrorMessage = fault.Message,
             };
         var asked = group.Topics?.SelectMany(topic => topic.Partitions, (topic, index) => new TopicPartition(topic.TopicName, index));
-        var (error, states) = await queues.StatesOfAsync(group.GroupId, asked);
+        var progress = await queues.StatesOfAsync(group.GroupId, asked);
+        var (error, states) = progress;
         var ends = await endOffsets.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
         var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };
         foreach (var topic in states.GroupBy(one => one.Id.Topic, StringComparer.Ordinal))
@@ -69,7 +70,7 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
                 StartOffset = state.StartOffset,
                 LeaderEpoch = state.LeaderEpoch,
                 Notes = VersionPrefix.Encode(state.Notes),
-                ErrorCode = denial?.Code ?? ErrorCode.None,
+                ErrorCode = denial?.Code ?? (progress.Offline.Contains(id) ? ErrorCode.CoordinatorNotAvailable : ErrorCode.None),
                 ErrorMessage = denial?.Message,
                 Lag =
                     state.DoneCount >= 0 && ends.TryGetValue(id, out var readable)

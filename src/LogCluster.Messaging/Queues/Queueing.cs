@@ -22,10 +22,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <inheritdoc cref="SharePartitionTable.Verify"/>
     public void Verify(ShareKey key) => Partitions.Verify(key);
 
-    public async Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
-        string groupId,
-        IEnumerable<TopicPartition>? asked
-    )
+    public async Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked)
     {
         var (error, initialized) = await Groups.PartitionsOfAsync(groupId);
         var names = Services.Image.TopicNamesById;
@@ -42,7 +39,12 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
             .InOrderAsync();
         if (error == ErrorCode.None && results.Exists(result => result.Error != ErrorCode.None))
             error = ErrorCode.CoordinatorLoadInProgress;
-        return (error, error == ErrorCode.None ? [.. wanted.Zip(results.Select(result => result.State))] : []);
+        var offline = wanted.Where((_, index) => results[index].Error == ErrorCode.CoordinatorNotAvailable).ToHashSet();
+        // A state that is being loaded is there in a moment, so only offline ones are worth a partial result.
+        var isPartial = offline.Count > 0 && offline.Count == results.Count(result => result.Error != ErrorCode.None);
+        return error == ErrorCode.None || isPartial
+            ? new(error, [.. wanted.Zip(results.Select(result => result.State))]) { Offline = offline }
+            : new(error, []);
     }
 
     /// <inheritdoc cref="ShareGroupService.AlterOffsetsAsync"/>

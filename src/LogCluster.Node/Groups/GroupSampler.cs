@@ -178,8 +178,12 @@ public interface IShareProgress
 {
     /// <summary>The states of a group that this node coordinates. Unknown partitions have <see cref="ShareState.None"/>.</summary>
     /// <param name="asked">Null for all partitions that have a state.</param>
-    Task<(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)> StatesOfAsync(
-        string groupId,
-        IEnumerable<TopicPartition>? asked
-    );
+    Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked);
+}
+
+/// <summary>The states of a share group by partition. With an error there are none, unless its cause is that some are offline.</summary>
+public sealed record ShareProgress(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)
+{
+    /// <summary>The partitions whose share coordinator cannot be reached. Their states are <see cref="ShareState.None"/>.</summary>
+    public HashSet<TopicPartition> Offline { get; init; } = [];
 }

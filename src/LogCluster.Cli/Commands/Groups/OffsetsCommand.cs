@@ -58,7 +58,7 @@ internal static class OffsetsListCommand
                 foreach (var (partition, committed) in offsets)
                 {
                     if (TopicSelection.Contains(selected, partition))
-                        rows.Write(group, partition.Topic, partition.Partition, committed.Offset);
+                        rows.Write(group, partition.Topic, partition.Partition, committed.KnownOffset);
                 }
             }
         });
@@ -98,7 +98,7 @@ internal static class OffsetsDescribeCommand
                         group.State,
                         partition.Topic,
                         partition.Partition,
-                        committed.Offset,
+                        committed.KnownOffset,
                         committed.LeaderEpoch,
                         committed.Metadata,
                         group.Members.FirstOrDefault(member => member.Partitions?.Contains(partition) == true)?.MemberId

@@ -1,0 +1,162 @@
+using System.Diagnostics;
+using System.Text.Json;
+using LogCluster.Cli.Tests.Support;
+using LogCluster.Core;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>
+/// Every command and page that only reads runs while partition 1 of each internal topic is offline. It shows what it can without waiting
+/// for its timeout, and names what it could not reach.
+/// </summary>
+public sealed class OfflineStateTests
+{
+    private const string NoGroups = "the groups in __consumer_offsets-1 are offline";
+    private const string NoTransactions = "the transactions in __transaction_state-1 are offline";
+    private const string NoQueue = "a part of the state of share group";
+
+    private static readonly string Readers = NameOn(0, "readers");
+    private static readonly string Workers = NameOn(0, "workers");
+    private static readonly string Copier = NameOn(0, "copier");
+    private static readonly string Letters = NameOn(1, "redrive.dlq.orders")["redrive.".Length..];
+
+    /// <summary>Each with the texts that it must print.</summary>
+    private static readonly string[][] Commands =
+    [
+        ["topics list --internal", "orders"],
+        ["topics describe", "orders"],
+        ["topics analyze", "orders"],
+        ["topics delete orders", Readers, "__consumer_offsets-1"],
+        ["topics delete jobs", $"{Workers} "],
+        ["topics trim orders --to 1", "orders"],
+        ["partitions moves"],
+        ["consume orders", "first"],
+        ["search orders --text first", "Found 1"],
+        ["trace orders:0:0", Readers, NoGroups],
+        ["groups list", Readers, NoGroups],
+        ["groups describe", Readers, NoGroups, NoQueue],
+        ["groups diagnose", Readers, "cannot be judged: its state", NoGroups],
+        ["offsets list", Readers, NoGroups, NoQueue],
+        [$"offsets describe {Workers}", "jobs", NoQueue],
+        ["offsets lag", Readers, NoGroups, NoQueue],
+        [$"offsets peek {Readers}", "second"],
+        [$"offsets peek {Workers}", NoQueue],
+        [$"offsets history {Readers}", "orders"],
+        [$"offsets history {Workers}"],
+        [$"offsets export {Readers}", "orders"],
+        ["deadletters list", Letters, "count as open"],
+        [$"deadletters show {Letters}", "count as open"],
+        ["exchanges describe", "orders.delayed"],
+        ["exchanges pending orders.delayed", "later"],
+        ["txn list", Copier, NoTransactions],
+        [$"txn describe {Copier}", "orders"],
+        ["txn find-hanging"],
+        ["health", "__consumer_offsets"],
+        ["cluster describe"],
+        ["cluster logdirs"],
+        ["migrate check", NoGroups],
+        ["quorum describe"],
+        ["config describe topic/orders"],
+        ["users list"],
+        ["quotas list"],
+        ["tenants list"],
+        ["acls list"],
+        ["acls check alice read topic/orders"],
+        ["log verify --cluster"],
+        ["debug bundle bundle.tar.gz"],
+    ];
+
+    private static readonly Dictionary<string, string[]> TextsOfPages = new(StringComparer.Ordinal)
+    {
+        ["/api/topics"] = ["orders", NoQueue],
+        ["/api/topics/{topic}/deletion"] = [Readers, "__consumer_offsets-1"],
+        ["/api/groups"] = [Readers, NoGroups, NoQueue],
+        ["/api/group"] = ["jobs", NoQueue],
+        ["/api/transactions"] = [Copier, NoTransactions],
+    };
+
+    [Fact]
+    public async Task Commands_and_pages_show_what_they_can_and_name_what_is_offline()
+    {
+        await using var cluster = await BrokerCluster.StartAsync(
+            "transaction.state.log.min.isr=1",
+            "share.coordinator.state.topic.min.isr=1",
+            "min.insync.replicas=1",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:ANONYMOUS"
+        );
+        using var directory = new TemporaryDirectory();
+        var logctl = new Logctl(cluster.Nodes[0].Bootstrap).In(directory.Path);
+        await FillAsync(logctl);
+        using var open = new OpenTransaction(cluster.Nodes[0].Bootstrap, Copier, "orders", NameOn(0, "copies"));
+        await cluster.Nodes[2].TerminateAsync();
+        await logctl.UntilAsync("1", "topics list __consumer_offsets", "offline");
+
+        var faults = new List<string>();
+        foreach (var command in Commands)
+        {
+            await CheckAsync(command[0], command[1..], async () =>
+            {
+                var result = await logctl.RunAsync(command[0]);
+                Assert.InRange(result.ExitCode, 0, 1);
+                return result.Output + result.Errors;
+            });
+        }
+
+        using var console = await ServedConsole.StartAsync(logctl);
+        var startedMs = (await console.ViewAsync("transactions"))[0].GetProperty("startedMs").GetInt64();
+        var described = JsonElement.Parse(
+            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src/LogCluster.WebConsole/openapi.json"))
+        );
+        foreach (var page in described.GetProperty("paths").EnumerateObject().Where(path => path.Value.TryGetProperty("get", out _)))
+            await CheckAsync(page.Name, TextsOfPages.GetValueOrDefault(page.Name, []), () =>
+                console.CallAsync(HttpMethod.Get, AddressOf(page.Name, startedMs))
+            );
+        Assert.True(faults.Count == 0, string.Join('\n', faults));
+
+        async Task CheckAsync(string name, string[] texts, Func<Task<string>> read)
+        {
+            var clock = Stopwatch.StartNew();
+            var shown = await read();
+            if (clock.Elapsed.TotalSeconds > 25 || !texts.All(text => shown.Contains(text, StringComparison.Ordinal)))
+                faults.Add($"{name} after {clock.Elapsed.TotalSeconds:F0} s: {shown}");
+        }
+    }
+
+    private static async Task FillAsync(Logctl logctl)
+    {
+        await logctl.LinesAsync("topics create __consumer_offsets __transaction_state __share_group_state --assignment 1,3");
+        await logctl.LinesAsync($"topics create orders {Letters} --assignment 1");
+        await logctl.LinesAsync(
+            "topics create orders.delayed --assignment 1 --config exchange.type=fanout --config exchange.bindings=orders"
+        );
+        // Of so many partitions, some have their state in the offline partition.
+        await logctl.LinesAsync($"topics create jobs --assignment {string.Join(',', Enumerable.Repeat(1, 20))}");
+        foreach (var topic in (string[])["orders", "jobs", Letters])
+            await logctl.LinesAsync($"produce {topic}", "first\nsecond");
+        await logctl.LinesAsync("produce orders --delay 1h --header x-message-id=later", "third");
+        await logctl.LinesAsync($"offsets commit {Readers} --offset orders:0=0 --execute");
+        await logctl.LinesAsync($"offsets commit {Readers} --offset orders:0=1 --execute");
+        await logctl.LinesAsync($"consume jobs --share-group {Workers} --from earliest --count 1");
+        await logctl.LinesAsync("users create alice --generate");
+    }
+
+    /// <summary>A page ignores the parameters of others.</summary>
+    private static string AddressOf(string page, long startedMs)
+    {
+        var area = page.Split('/')[2];
+        var path = page["/api/".Length..]
+            .Replace("{topic}", area == "dead-letters" ? Letters : "orders", StringComparison.Ordinal)
+            .Replace("{partition}/{offset}", "0/0", StringComparison.Ordinal)
+            .Replace("{name}", "orders.delayed", StringComparison.Ordinal);
+        var name =
+            area == "users" ? "alice"
+            : page == "/api/group" ? Workers
+            : Readers;
+        return $"{path}?name={name}&id={(area == "transactions" ? Copier : "later")}&startedMs={startedMs}"
+            + "&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000";
+    }
+
+    private static string NameOn(int partition, string stem) =>
+        Enumerable.Range(0, 2).Select(number => $"{stem}{number}").First(name => KeyPartitioner.PartitionOf(name, 2) == partition);
+}
