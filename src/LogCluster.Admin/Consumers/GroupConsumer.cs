@@ -91,8 +91,8 @@ public sealed class GroupConsumer(
         if (!isEndless)
         {
             foreach (
-                var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(
-                    admin.Offsets,
+                var (partition, end) in await admin.Records.ResolveAsync(
+                    new OffsetPosition.Latest(),
                     _membership.Assignment,
                     settings.IsCommittedOnly
                 )
@@ -101,7 +101,7 @@ public sealed class GroupConsumer(
         }
 
         var uncommitted = _membership.Assignment.Where(partition => !committed.ContainsKey(partition)).ToList();
-        foreach (var (partition, offset) in await start.ResolveAsync(admin.Offsets, uncommitted))
+        foreach (var (partition, offset) in await admin.Records.ResolveAsync(start, uncommitted))
             fetcher.Positions[partition] = offset;
         foreach (var partition in _membership.Assignment.Where(committed.ContainsKey))
             fetcher.Positions[partition] = committed[partition].Offset;

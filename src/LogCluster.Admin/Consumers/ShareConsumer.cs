@@ -47,7 +47,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
         if (fresh.Count == 0)
             return;
         // The first heartbeat explains the last two errors better.
-        var error = await queues.TryAlterAsync(group, await start.ResolveAsync(admin.Offsets, fresh));
+        var error = await queues.TryAlterAsync(group, await admin.Records.ResolveAsync(start, fresh));
         if (error is not (ErrorCode.NonEmptyGroup or ErrorCode.GroupIdNotFound or ErrorCode.UnsupportedVersion))
             error.ThrowIfError($"Share group {group}");
     }

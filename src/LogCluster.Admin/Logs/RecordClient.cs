@@ -16,7 +16,7 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
     )
     {
         var fetcher = new RecordFetcher(cluster, new FetchSettings { IsCommittedOnly = isCommittedOnly });
-        foreach (var (partition, end) in await (to ?? new OffsetPosition.Latest()).ResolveAsync(offsetClient, partitions, isCommittedOnly))
+        foreach (var (partition, end) in await ResolveAsync(to ?? new OffsetPosition.Latest(), partitions, isCommittedOnly))
             fetcher.Ends[partition] = end;
         // An offset beyond the log would make the reader wait for it.
         foreach (
@@ -25,11 +25,55 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
                 : []
         )
             fetcher.Ends[partition] = Math.Min(fetcher.Ends[partition], last.Offset);
-        foreach (
-            var (partition, start) in await (from ?? new OffsetPosition.Earliest()).ResolveAsync(offsetClient, partitions, isCommittedOnly)
-        )
+        foreach (var (partition, start) in await ResolveAsync(from ?? new OffsetPosition.Earliest(), partitions, isCommittedOnly))
             fetcher.Positions[partition] = start;
         return fetcher;
+    }
+
+    /// <summary>
+    /// Returns an offset for each partition, within the limits of its log unless the user gave the offset itself. A time after the last
+    /// record means the end.
+    /// </summary>
+    public async Task<SortedDictionary<TopicPartition, long>> ResolveAsync(
+        OffsetPosition position,
+        IReadOnlyCollection<TopicPartition> partitions,
+        bool isCommittedOnly = false
+    )
+    {
+        switch (position)
+        {
+            case OffsetPosition.Earliest:
+                return await FindAsync(OffsetClient.Earliest);
+            case OffsetPosition.At at:
+                return new(partitions.ToDictionary(partition => partition, _ => at.Offset));
+        }
+
+        var ends = await FindAsync(OffsetClient.Latest, isCommittedOnly);
+        if (position is OffsetPosition.FromEnd last)
+        {
+            var starts = await FindAsync(OffsetClient.Earliest);
+            return await LastRecords.FindAsync(
+                cluster,
+                ends.Select(end => new LastRecords(end.Key, starts[end.Key], end.Value, last.Count)),
+                isCommittedOnly
+            );
+        }
+
+        if (position is OffsetPosition.Since since)
+        {
+            foreach (var (partition, offset) in (await FindAsync(since.TimestampMs)).Where(found => found.Value >= 0))
+                ends[partition] = offset;
+        }
+
+        return ends;
+
+        async Task<SortedDictionary<TopicPartition, long>> FindAsync(long timestamp, bool isStable = false) =>
+            new(
+                (await offsetClient.FindAsync(partitions, timestamp, isStable)).ToDictionary(
+                    found => found.Key,
+                    found => found.Value.Offset
+                )
+            );
     }
 
     /// <summary>The records at these offsets, as far as the log still has them.</summary>

@@ -13,7 +13,7 @@ namespace LogCluster.Admin.Operations;
 public sealed class OffsetReset(AdminClient admin, string group)
 {
     public async Task<OffsetPlan> PlanAsync(IReadOnlyCollection<TopicPartition> selected, OffsetPosition to) =>
-        await PlanAsync(await to.ResolveAsync(admin.Offsets, await SelectAsync(selected)));
+        await PlanAsync(await admin.Records.ResolveAsync(to, await SelectAsync(selected)));
 
     /// <summary>Refuses an offset outside of its log, where members would fall back to their <c>auto.offset.reset</c>.</summary>
     public async Task<OffsetPlan> PlanAsync(IReadOnlyDictionary<TopicPartition, long> wanted)

@@ -9,7 +9,7 @@ public sealed class TopicTrim(AdminClient admin)
 {
     /// <param name="to">The first record to keep.</param>
     public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to) =>
-        await PlanAsync(await to.ResolveAsync(admin.Offsets, partitions));
+        await PlanAsync(await admin.Records.ResolveAsync(to, partitions));
 
     /// <summary>Refuses an offset beyond the end of its log, which is more likely a typo than a wish to delete everything.</summary>
     public async Task<TrimPlan> PlanAsync(SortedDictionary<TopicPartition, long> targets)

@@ -30,7 +30,7 @@ internal sealed class FirstCommits(AdminClient admin, string group)
                 var alike in uncommitted.Except(offsets.Keys).ToLookup(id => positionIn(id.Topic)).Where(alike => alike.Key is not null)
             )
             {
-                foreach (var (id, offset) in await alike.Key!.ResolveAsync(admin.Offsets, [.. alike]))
+                foreach (var (id, offset) in await admin.Records.ResolveAsync(alike.Key!, [.. alike]))
                     offsets[id] = offset;
             }
 

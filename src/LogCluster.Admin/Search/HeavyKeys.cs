@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Admin.Logs;
 
 namespace LogCluster.Admin.Search;
 
@@ -9,7 +10,7 @@ public static class HeavyKeys
     private const int KeysMax = 10;
 
     /// <summary>Estimates the most frequent keys, heaviest first. Records without a key count in the shares, but are not listed.</summary>
-    /// <param name="recordCounts">How many of the last records of each partition the estimate is about.</param>
+    /// <param name="recordCounts">How many of the last offsets of each partition the estimate is about.</param>
     public static async Task<List<HeavyKey>> FindAsync(
         AdminClient admin,
         IReadOnlyDictionary<TopicPartition, long> recordCounts,
@@ -18,8 +19,14 @@ public static class HeavyKeys
     {
         var fetcher = await admin.Records.OpenAsync([.. recordCounts.Keys], isCommittedOnly: false);
         var sampled = Math.Min(1, (double)SampledRecordsMax / Math.Max(1, recordCounts.Values.Sum()));
-        foreach (var (id, count) in recordCounts)
-            fetcher.Positions[id] = Math.Max(fetcher.Positions[id], fetcher.Ends[id] - (long)Math.Ceiling(count * sampled));
+        var samples = recordCounts.Select(range => new LastRecords(
+            range.Key,
+            Math.Max(fetcher.Positions[range.Key], fetcher.Ends[range.Key] - range.Value),
+            fetcher.Ends[range.Key],
+            (long)Math.Ceiling(range.Value * sampled)
+        ));
+        foreach (var (id, offset) in await LastRecords.FindAsync(admin.Cluster, samples))
+            fetcher.Positions[id] = offset;
         // Latin-1 keeps any bytes apart.
         var counts = await fetcher
             .ReadAsync(cancellation)

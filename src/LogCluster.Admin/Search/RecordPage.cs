@@ -12,8 +12,6 @@ namespace LogCluster.Admin.Search;
 public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<TopicPartition, long> Next, long ReadCount, long LeftCount)
 {
     private const int UsualRecords = 48;
-
-    /// <summary>The last offsets of a partition may be markers of transactions.</summary>
     private const int ShareMin = 4;
     private const int BytesMax = 8 << 20;
     private static readonly TimeSpan DurationMax = TimeSpan.FromSeconds(1);
@@ -35,7 +33,10 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
         var ends = fetcher.Ends.ToDictionary();
         var share = ShareOf(from.Count(start => start.Value < ends[start.Key]));
         foreach (var (id, offset) in from)
-            fetcher.Positions[id] = Math.Max(Math.Clamp(offset, staysAtEnd ? ends[id] - share : 0, ends[id]), fetcher.Positions[id]);
+            fetcher.Positions[id] = Math.Max(Math.Clamp(offset, 0, ends[id]), fetcher.Positions[id]);
+        var newest = staysAtEnd ? from.Keys.Select(id => new LastRecords(id, fetcher.Positions[id], ends[id], share)) : [];
+        foreach (var (id, offset) in await LastRecords.FindAsync(admin.Cluster, newest))
+            fetcher.Positions[id] = offset;
         var counts = from.Keys.ToDictionary(id => id, _ => 0);
         var (records, readCount, bytes, startedAt) = (new List<ConsumedRecord>(), 0L, 0L, admin.Cluster.Time.GetTimestamp());
         await foreach (var record in fetcher.ReadAsync(cancellation).Where(record => record.Offset < fetcher.Ends[record.Partition]))

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
@@ -50,7 +51,7 @@ public sealed class RecordSearch
 }
 
 /// <summary>Conditions that a record must all meet. Null and empty ones match every record. Immutable.</summary>
-public sealed record RecordFilter
+public sealed partial record RecordFilter
 {
     /// <summary>The id headers of our exchanges, Wolverine and Spring, MassTransit and Brighter, CloudEvents, and CAP.</summary>
     private static readonly HashSet<string> IdHeaders = new(StringComparer.OrdinalIgnoreCase)
@@ -68,13 +69,13 @@ public sealed record RecordFilter
     /// <summary>The value of one of the usual headers for a message id.</summary>
     public string? Id { get; init; }
 
-    /// <summary>A part of the key, the value or a header's value.</summary>
+    /// <summary>A part of the key, the value or a header's value, as it is or with the escapes of JSON resolved.</summary>
     public byte[]? Text { get; init; }
 
     public IReadOnlyList<KeyValuePair<string, string>> Headers { get; init; } = [];
 
-    /// <summary>Paths into a value in JSON, such as <c>items.sku</c>, with their values. In an array any element may match.</summary>
-    public IReadOnlyList<KeyValuePair<string, string>> Fields { get; init; } = [];
+    /// <summary>Fields of a value in JSON.</summary>
+    public IReadOnlyList<JsonCondition> Fields { get; init; } = [];
 
     public bool Matches(ConsumedRecord record) =>
         (Key is null || (record.Key is not null && Key.AsSpan().SequenceEqual(record.Key)))
@@ -86,31 +87,40 @@ public sealed record RecordFilter
     private static bool HasHeader(ConsumedRecord record, Func<string, bool> isNamed, string value) =>
         record.Headers.Any(header => isNamed(header.Key) && Encoding.UTF8.GetString(header.Value ?? []) == value);
 
-    private static bool HasField(JsonElement element, string[] path, string value) =>
-        element.ValueKind switch
+    private bool HasText(byte[]? bytes)
+    {
+        // An envelope may carry JSON as a string, whose escapes are then escaped again.
+        const int NestingMax = 3;
+        for (var nesting = 0; bytes.AsSpan().IndexOf(Text) < 0; nesting++)
         {
-            JsonValueKind.Array => element.EnumerateArray().Any(item => HasField(item, path, value)),
-            JsonValueKind.Object => path is [var name, .. var rest]
-                && element.TryGetProperty(name, out var inner)
-                && HasField(inner, rest, value),
-            JsonValueKind.String => path is [] && element.ValueEquals(value),
-            _ => path is [] && element.GetRawText() == value,
-        };
+            if (nesting == NestingMax || !bytes.AsSpan().Contains((byte)'\\'))
+                return false;
+            bytes = Encoding.UTF8.GetBytes(
+                JsonEscapes().Replace(Encoding.UTF8.GetString(bytes!), escapes => Regex.Unescape(escapes.Value))
+            );
+        }
 
-    private bool HasText(byte[]? bytes) => bytes.AsSpan().IndexOf(Text) >= 0;
+        return true;
+    }
+
+    /// <summary>RFC 8259, section 7. Each of these means the same in a regular expression.</summary>
+    [GeneratedRegex("""(?:\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt]))+""", RegexOptions.None, matchTimeoutMilliseconds: 10_000)]
+    private static partial Regex JsonEscapes();
 
     private bool HasFields(byte[]? value)
     {
         // A schema registry puts a zero and the id of the schema first.
         var json = value is [0, _, _, _, _, ..] ? value.AsMemory(5) : value;
+        if (json.Span.StartsWith(Encoding.UTF8.Preamble))
+            json = json[Encoding.UTF8.Preamble.Length..];
         if (json.Span.TrimStart(" \t\r\n"u8) is not [(byte)'{' or (byte)'[', ..])
             return false;
         try
         {
             using var document = JsonDocument.Parse(json);
-            return Fields.All(field => HasField(document.RootElement, field.Key.TrimStart('$', '.').Split('.'), field.Value));
+            return Fields.All(field => field.Matches(document.RootElement));
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        catch (Exception e) when (e is JsonException or InvalidOperationException or ArgumentOutOfRangeException)
         {
             return false;
         }

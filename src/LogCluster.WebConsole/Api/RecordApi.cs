@@ -37,7 +37,7 @@ internal static class RecordApi
                 var start = body.From is { Length: > 0 } text
                     ? Input.Position(text)
                     : new OffsetPosition.FromEnd(RecordPage.ShareOf(reachable.Count));
-                var from = await start.ResolveAsync(admin.Offsets, reachable.FindAll(id => !cursor.ContainsKey(id.Partition)));
+                var from = await admin.Records.ResolveAsync(start, reachable.FindAll(id => !cursor.ContainsKey(id.Partition)));
                 foreach (var id in reachable.Where(id => cursor.ContainsKey(id.Partition)))
                     from[id] = cursor[id.Partition];
                 var page = await RecordPage.ReadAsync(admin, from, FilterOf(body), body.StaysAtEnd, aborted);
@@ -59,7 +59,10 @@ internal static class RecordApi
             ("key", _) => new() { Key = Encoding.UTF8.GetBytes(query.Text) },
             ("id", _) => new() { Id = query.Text },
             ("header", [var name, var value]) => new() { Headers = [new(name, value)] },
-            ("field", [var path, var value]) => new() { Fields = [new(path, value)] },
+            ("field", [var path, var value]) => new()
+            {
+                Fields = [JsonCondition.TryParse(path, value) ?? throw Input.BadRequest($"{path}: {JsonCondition.Help}")],
+            },
             _ => throw Input.BadRequest("Search anywhere, in the key or the id, or as NAME=VALUE in a header or a field."),
         };
 

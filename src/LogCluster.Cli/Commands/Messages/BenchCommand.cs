@@ -92,9 +92,9 @@ internal static class BenchConsumeCommand
             var source = await context.Cluster.RequireTopicAsync(context.Get(topic));
             TopicPartition[] partitions = [.. source.Partitions.Select(partition => new TopicPartition(source.Name, partition.Partition))];
             var fetcher = new RecordFetcher(context.Cluster, new FetchSettings());
-            foreach (var (partition, end) in await new OffsetPosition.Latest().ResolveAsync(context.Admin.Offsets, partitions))
+            foreach (var (partition, end) in await context.Admin.Records.ResolveAsync(new OffsetPosition.Latest(), partitions))
                 fetcher.Ends[partition] = end;
-            foreach (var (partition, start) in await new OffsetPosition.Earliest().ResolveAsync(context.Admin.Offsets, partitions))
+            foreach (var (partition, start) in await context.Admin.Records.ResolveAsync(new OffsetPosition.Earliest(), partitions))
                 fetcher.Positions[partition] = start;
             var figures = new BenchFigures();
             using (var progress = Progress.Start("records read", context.Get(records)))

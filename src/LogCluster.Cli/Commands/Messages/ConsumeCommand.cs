@@ -68,11 +68,11 @@ internal static class ConsumeCommand
         // Resolves the end first, so that the start cannot lie after it by accident.
         if (!context.Get(options.Follow))
         {
-            foreach (var (partition, end) in await to.ResolveAsync(context.Admin.Offsets, partitions, committedOnly))
+            foreach (var (partition, end) in await context.Admin.Records.ResolveAsync(to, partitions, committedOnly))
                 fetcher.Ends[partition] = end;
         }
 
-        foreach (var (partition, start) in await from.ResolveAsync(context.Admin.Offsets, partitions, committedOnly))
+        foreach (var (partition, start) in await context.Admin.Records.ResolveAsync(from, partitions, committedOnly))
             fetcher.Positions[partition] = start;
         using var printer = options.Print.CreatePrinter(context);
         await PrintAsync(fetcher.ReadAsync(context.Cancellation), printer, context.Get(options.Count) ?? long.MaxValue);

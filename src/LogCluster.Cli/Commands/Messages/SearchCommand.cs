@@ -82,7 +82,8 @@ internal sealed class SearchCommand
         var matchCount = await PrintAsync(context, search);
         var rest = search.LeftCount switch
         {
-            > 0 and var left => $" {left} were not read{(context.Cancellation.IsCancellationRequested ? "" : "; raise --count for more")}.",
+            > 0 and var left =>
+                $" Up to {left} were not read{(context.Cancellation.IsCancellationRequested ? "" : "; raise --count for more")}.",
             _ when only is null && partitions.Count < topic.Partitions.Count => " With another partitioner, use --all-partitions.",
             _ => "",
         };
@@ -124,7 +125,15 @@ internal sealed class SearchCommand
             Text = context.Get(_text) is { } text ? Encoding.UTF8.GetBytes(text) : null,
             Id = context.Get(_id),
             Headers = NamedValues.Parse("--header", context.Get(_headers)),
-            Fields = NamedValues.Parse("--json", context.Get(_fields)),
+            Fields =
+            [
+                .. NamedValues
+                    .Parse("--json", context.Get(_fields))
+                    .Select(field =>
+                        JsonCondition.TryParse(field.Key, field.Value)
+                        ?? throw new WrongCommandLineException($"--json {field.Key}: {JsonCondition.Help}")
+                    ),
+            ],
         };
     }
 }

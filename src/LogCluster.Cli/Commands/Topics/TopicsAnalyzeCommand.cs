@@ -53,8 +53,8 @@ internal static class TopicsAnalyzeCommand
         ]);
         var starts = await context.Admin.Offsets.FindAsync(places, OffsetClient.Earliest);
         var ends = await context.Admin.Offsets.FindAsync(places, OffsetClient.Latest);
-        var recent = await new OffsetPosition.Since(DateTimeOffset.UtcNow.Subtract(period).ToUnixTimeMilliseconds()).ResolveAsync(
-            context.Admin.Offsets,
+        var recent = await context.Admin.Records.ResolveAsync(
+            new OffsetPosition.Since(DateTimeOffset.UtcNow.Subtract(period).ToUnixTimeMilliseconds()),
             places
         );
         // A topic that got nothing lately is sampled from its start.

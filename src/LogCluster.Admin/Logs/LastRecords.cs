@@ -1,0 +1,73 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Logs;
+
+/// <summary>
+/// The search for the last so many records in a range of one partition. Offsets are not records: compaction leaves gaps, and markers and
+/// aborted records have offsets too. So it reads backwards in windows, of which each is twice as large as the one before.
+/// </summary>
+internal sealed class LastRecords(TopicPartition partition, long startOffset, long endOffset, long count)
+{
+    /// <summary>The last offsets of the current window, at most as many as are missing.</summary>
+    private readonly Queue<long> _found = new();
+
+    /// <summary>The records from here on are counted.</summary>
+    private long _countedFrom = Math.Max(startOffset, endOffset);
+    private long _missingCount = count;
+    private long _windowLength = count;
+
+    private TopicPartition Partition => partition;
+
+    private long Result => Math.Max(startOffset, _countedFrom - _missingCount);
+
+    /// <summary>False also if the rest of the range has too few offsets, whatever they hold.</summary>
+    private bool NeedsReading => _missingCount > 0 && Result > startOffset;
+
+    private long WindowStart => Math.Max(startOffset, _countedFrom - _windowLength);
+
+    /// <summary>
+    /// Returns the offset of the first of these records in each partition, or the start of a range that has fewer. Where the caller may not
+    /// read, or a batch is damaged, each offset counts as a record.
+    /// </summary>
+    public static async Task<SortedDictionary<TopicPartition, long>> FindAsync(
+        Cluster cluster,
+        IEnumerable<LastRecords> wanted,
+        bool isCommittedOnly = false
+    )
+    {
+        var searches = wanted.ToDictionary(search => search.Partition);
+        try
+        {
+            while (searches.Values.Where(search => search.NeedsReading).ToList() is [_, ..] open)
+            {
+                var fetcher = new RecordFetcher(cluster, new() { IsCommittedOnly = isCommittedOnly, MaxWaitMs = 0 });
+                foreach (var search in open)
+                    (fetcher.Positions[search.Partition], fetcher.Ends[search.Partition]) = (search.WindowStart, search._countedFrom);
+                await foreach (var record in fetcher.ReadAsync(CancellationToken.None))
+                    searches[record.Partition].Add(record.Offset);
+                open.ForEach(search => search.EndWindow());
+            }
+        }
+        catch (AdminException e) when (e.Error.IsDenial() || e.Fault == AdminFault.DamagedRecords)
+        {
+            // A caller that reads the records meets the same fault, and reports it.
+        }
+
+        return new(searches.ToDictionary(search => search.Key, search => search.Value.Result));
+    }
+
+    private void Add(long offset)
+    {
+        _found.Enqueue(offset);
+        if (_found.Count > _missingCount)
+            _found.Dequeue();
+    }
+
+    private void EndWindow()
+    {
+        _missingCount -= _found.Count;
+        _countedFrom = _missingCount == 0 ? _found.Peek() : WindowStart;
+        _windowLength *= 2;
+        _found.Clear();
+    }
+}
