@@ -46,7 +46,11 @@ public interface ILoginCalls
 
 /// <summary>One side of a TLS handshake.</summary>
 /// <param name="RunAsync">Throws <see cref="IOException"/>.</param>
-public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync);
+public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync)
+{
+    /// <summary>After the handshake of a client: true if the server may still refuse its certificate, or the lack of one.</summary>
+    public Func<bool> IsUndecided { get; init; } = () => false;
+}
 
 /// <summary>A handshake or a login was refused, by either side. The message says why, and has no secret in it.</summary>
 public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause)

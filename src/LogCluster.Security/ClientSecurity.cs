@@ -44,7 +44,7 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
             try
             {
                 await using (cancellation.Register(channel.Dispose))
-                    await channel.SecureAsync(new TlsHandshake(IsServer: false, stream => tls.ConnectAsync(stream, peer)));
+                    await channel.SecureAsync(tls.HandshakeWith(peer));
                 return channel;
             }
             catch (Exception e)

@@ -46,7 +46,7 @@ internal sealed class TlsTransport : IByteTransport
                     await stream.ExpectHelloAsync();
                 await handshake.RunAsync(tls);
                 stream.IsOfStranger = false;
-                return new TlsTransport(socket, tls, handshake.IsServer ? null : remote);
+                return new TlsTransport(socket, tls, handshake.IsUndecided() ? remote : null);
             }
             catch (Exception e)
             {
@@ -109,8 +109,8 @@ internal sealed class TlsTransport : IByteTransport
     private IOException Explain(Exception? cause) =>
         _undecided is { } server
             ? new LoginException(
-                $"{server} closed the connection after the TLS handshake: "
-                    + "it may require a client certificate that it trusts (ssl.keystore.location).",
+                $"{server} closed the connection after the TLS handshake, and only its log says why. It may be too busy, "
+                    + "or it may require a client certificate that it trusts (ssl.keystore.location).",
                 cause
             )
             : new IOException($"The TLS connection broke: {cause?.GetBaseException().Message}", cause);

@@ -68,10 +68,30 @@ public sealed class TlsContext
 
     public bool HasTrustStore => _material.Trusted is not null;
 
-    /// <summary>The client's side. Throws <see cref="LoginException"/>.</summary>
-    public async Task ConnectAsync(SslStream stream, PeerAddress server)
+    /// <summary>The client's side. To run it throws <see cref="LoginException"/>.</summary>
+    public TlsHandshake HandshakeWith(PeerAddress server)
+    {
+        var isAboutCertificate = false;
+        return new(IsServer: false, stream => ConnectAsync(stream, server, () => isAboutCertificate = true))
+        {
+            IsUndecided = () => isAboutCertificate,
+        };
+    }
+
+    /// <param name="onCertificateMatters">Called if this client has a certificate, or the server asks for one.</param>
+    private async Task ConnectAsync(SslStream stream, PeerAddress server, Action onCertificateMatters)
     {
         var (options, check) = ForClient(server.Host);
+        if (options.ClientCertificateContext is not null)
+            onCertificateMatters();
+        else
+            options.LocalCertificateSelectionCallback = (_, _, _, ofServer, _) =>
+            {
+                // The first call comes before the handshake.
+                if (ofServer is not null)
+                    onCertificateMatters();
+                return null!;
+            };
         try
         {
             await stream.AuthenticateAsClientAsync(options);

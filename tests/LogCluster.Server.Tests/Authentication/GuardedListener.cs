@@ -105,8 +105,13 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
     public (string Password, Identity Owner)? FindToken(string id) =>
         id == TokenId ? (Password, new Identity(Principal.User("owner"), _tokenExpiry, IsTokenAuthenticated: true)) : null;
 
+    /// <summary>Closes each connection at its first request, as a node at its limit does.</summary>
+    public bool IsBusy { get; set; }
+
     public RequestRun Start(PooledBuffer frame, Connection connection)
     {
+        if (IsBusy)
+            connection.Dispose();
         var (response, caller) = (Frame.Begin(), connection.Caller);
         var reader = new WireReader(frame.Memory);
         ResponseHeader.Write(response, ApiKey.DescribeCluster, 0, RequestHeader.Read(ref reader).CorrelationId);

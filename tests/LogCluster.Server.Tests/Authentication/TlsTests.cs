@@ -41,6 +41,16 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
+    public async Task A_busy_node_that_asks_for_no_certificate_is_not_said_to_want_one()
+    {
+        await using var busy = Listen();
+        busy.IsBusy = true;
+        Assert.DoesNotMatch($"certificate|{Anonymous}", await busy.TryAsync(Ssl, _ca.Trust));
+        await using var strict = Listen("ssl.client.auth=required");
+        Assert.Contains("may require a client certificate", await strict.TryAsync(Ssl, _ca.Trust), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_host_name_is_checked_unless_that_is_turned_off()
     {
         await using var server = Listen(_ca.Store("other", _ca.Issue("CN=x", address: "127.0.0.9")));
