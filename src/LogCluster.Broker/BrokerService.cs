@@ -65,7 +65,10 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
-        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests) { EntriesMax = runtime.Budgets.RequestEntriesMax };
+        var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
+        {
+            EntriesMax = runtime.Budgets.RequestEntriesMax,
+        };
         _server = services.Servers.Open(table, runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);

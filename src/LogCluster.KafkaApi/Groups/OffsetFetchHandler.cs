@@ -23,6 +23,9 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     /// <summary>The first version with an error for the whole group. Before it, each partition has that error.</summary>
     private const short GroupErrorVersion = 2;
 
+    /// <summary>Notes cost a coordinator several commands, so further groups of a request get none.</summary>
+    private const int NotedGroupsMax = 1_000;
+
     private const long NoOffset = -1;
 
     protected override Admission Authorize(OffsetFetchRequest request, RequestContext context) => CheckedByHandler;
@@ -55,6 +58,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         var served = response
             .Groups.Where(group => group.ErrorCode == ErrorCode.None)
             .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
+            .Take(NotedGroupsMax)
             .ToList();
         var all = await monitor.NotesOfAsync(served.ConvertAll(group => group.GroupId), withVerdicts, topic =>
             access.Allows(AclOperation.Describe, Resource.Topic(topic))
