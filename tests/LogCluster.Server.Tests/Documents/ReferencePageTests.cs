@@ -20,6 +20,7 @@ public sealed class ReferencePageTests
     [
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
+        ("cause, topic", ["log.removals"]),
         ("listener", ["certificate.expiration.timestamp"]),
         ("error", ["produce.errors", "fetch.errors"]),
         ("group", ["group.lag", "group.lag.records", "group.committed.offset", "group.active", "queue.accepted", "queue.oldest.age"]),
