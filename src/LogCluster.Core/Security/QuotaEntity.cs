@@ -28,6 +28,15 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
 
     public static bool IsType(string type) => type is UserType or ClientIdType or IpType;
 
+    /// <summary>Sorts the parts of a response as Kafka does, because some clients take them by their position.</summary>
+    public static int PlaceInResponse(string type) =>
+        type switch
+        {
+            ClientIdType => 0,
+            UserType => 1,
+            _ => 2,
+        };
+
     /// <summary>The reverse of <see cref="Parts"/>. Ignores unknown types; of two parts with one type the last counts.</summary>
     public static QuotaEntity Of(IEnumerable<(string Type, string? Name)> parts) =>
         parts.Aggregate(default(QuotaEntity), (entity, part) => part.Type switch

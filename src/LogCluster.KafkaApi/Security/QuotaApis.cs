@@ -104,11 +104,9 @@ public sealed class DescribeClientQuotasHandler(MetadataCache metadata)
         {
             Entity =
             [
-                .. quotas.Key.Parts.Select(part => new DescribeClientQuotasResponse.EntityData
-                {
-                    EntityType = part.Type,
-                    EntityName = part.Name,
-                }),
+                .. quotas
+                    .Key.Parts.OrderBy(part => QuotaEntity.PlaceInResponse(part.Type))
+                    .Select(part => new DescribeClientQuotasResponse.EntityData { EntityType = part.Type, EntityName = part.Name }),
             ],
             Values = [.. quotas.Select(quota => new DescribeClientQuotasResponse.ValueData { Key = quota.Key, Value = quota.Rate })],
         };

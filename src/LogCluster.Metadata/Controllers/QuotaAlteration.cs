@@ -18,11 +18,16 @@ public static class QuotaAlteration
         {
             ErrorCode = fault?.Code ?? ErrorCode.None,
             ErrorMessage = fault?.Message,
-            Entity = entry.Entity.ConvertAll(part => new AlterClientQuotasResponse.EntityData
-            {
-                EntityType = part.EntityType,
-                EntityName = part.EntityName,
-            }),
+            Entity =
+            [
+                .. entry
+                    .Entity.OrderBy(part => QuotaEntity.PlaceInResponse(part.EntityType))
+                    .Select(part => new AlterClientQuotasResponse.EntityData
+                    {
+                        EntityType = part.EntityType,
+                        EntityName = part.EntityName,
+                    }),
+            ],
         };
 
     internal static MetadataDecision<AlterClientQuotasResponse> Decide(QuotaImage image, AlterClientQuotasRequest request)
