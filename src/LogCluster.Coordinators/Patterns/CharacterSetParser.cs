@@ -33,7 +33,7 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
 
     private CharacterSet? Posix()
     {
-        if (!reader.Rest.Contains(":]", StringComparison.Ordinal) || !reader.Skip("[:"))
+        if (reader.Rest is not ['[', ':', ..] || !reader.Rest.Contains(":]", StringComparison.Ordinal) || !reader.Skip("[:"))
             return null;
         var isNegated = reader.Skip("^");
         return Folded(CharacterSet.Posix(reader.ReadUntil(":]")) ?? throw reader.Invalid(), isNegated);

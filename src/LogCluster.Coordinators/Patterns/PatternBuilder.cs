@@ -9,17 +9,30 @@ internal delegate PatternState PatternPart(PatternState next);
 /// <summary>
 /// Thompson's construction of an automaton. Every part creates a state, so the limit on states also limits the time of the construction.
 /// </summary>
-internal sealed class PatternBuilder
+internal sealed class PatternBuilder(int statesMax)
 {
-    private const int StatesMax = 10_000;
+    /// <summary>Limits how deep the parser and the builder recurse.</summary>
+    private const int DepthMax = 1_000;
 
     private int _states;
+    private int _depth;
+
+    /// <summary>Reads a group, or builds a repetition, one level deeper.</summary>
+    public T Nested<T>(Func<T> inner)
+    {
+        if (++_depth > DepthMax)
+            throw new FormatException($"The pattern has more than {DepthMax} groups or repetitions inside each other.");
+        var result = inner();
+        _depth--;
+        return result;
+    }
 
     public PatternPart One(CharacterSet characters) => next => Counted(new PatternState { Characters = characters, Next = next });
 
     public PatternPart At(PatternAnchor anchor) => next => Counted(new PatternState { Anchor = anchor, Next = next });
 
-    public PatternPart Either(PatternPart first, PatternPart second) => next => Fork(first(next), second(next));
+    public PatternPart AnyOf(IReadOnlyList<PatternPart> parts) =>
+        parts.Count == 1 ? parts[0] : next => parts.Select(part => part(next)).Aggregate(Fork);
 
     /// <summary>An empty sequence must create a state too, or <c>((){1000}){1000}</c> would escape the limit.</summary>
     public PatternPart Sequence(IReadOnlyList<PatternPart> parts) =>
@@ -30,21 +43,22 @@ internal sealed class PatternBuilder
     /// <param name="max">Null for no limit.</param>
     public PatternPart Repeated(PatternPart part, int min, int? max) =>
         next =>
-        {
-            // Without a maximum, this state is the head of the loop; otherwise it only leads to next.
-            var first = Fork(null, next);
-            if (max is null)
-                first.Next = part(first);
-            for (var optional = min; optional < max; optional++)
-                first = Fork(part(first), next);
-            for (var required = 0; required < min; required++)
-                first = part(first);
-            return first;
-        };
+            Nested(() =>
+            {
+                // Without a maximum, this state is the head of the loop; otherwise it only leads to next.
+                var first = Fork(null, next);
+                if (max is null)
+                    first.Next = part(first);
+                for (var optional = min; optional < max; optional++)
+                    first = Fork(part(first), next);
+                for (var required = 0; required < min; required++)
+                    first = part(first);
+                return first;
+            });
 
     private PatternState Fork(PatternState? next, PatternState alternative) =>
         Counted(new PatternState { Next = next, Alternative = alternative });
 
     private PatternState Counted(PatternState state) =>
-        ++_states <= StatesMax ? state : throw new FormatException($"The pattern needs more than {StatesMax} states.");
+        ++_states <= statesMax ? state : throw new FormatException($"The pattern needs more than {statesMax} states.");
 }

@@ -4,18 +4,28 @@ namespace LogCluster.Coordinators.Patterns;
 /// Matches whole texts against a client's regular expression in RE2's syntax. It counts its steps, so no pattern and no text costs more
 /// than the caller allows. Decision 0017 says why this is not <c>Regex</c>. Not thread-safe.
 /// </summary>
+/// <remarks>
+/// A text resumes where it differs from the previous one. So sorted names pay once for a common prefix, along which a list of hundreds of
+/// alternatives has all its paths open.
+/// </remarks>
 internal sealed class PatternMatcher
 {
-    /// <summary>Limits how deep the parser and the builder recurse.</summary>
-    private const int OperatorsMax = 1_000;
+    /// <summary>The longest string that the records of a group can hold.</summary>
+    private const int LengthMax = short.MaxValue;
 
-    private const int LengthMax = 10_000;
+    private const int SavedStatesMax = 250_000;
 
     /// <summary>Checking a word boundary takes about as long as three other steps.</summary>
     private const int AnchorSteps = 3;
 
     private readonly PatternState _accepting = new();
-    private readonly PatternState _start;
+
+    /// <summary>The prefixes of the previous text, from the empty one up, each with its part of <see cref="_saved"/>.</summary>
+    private readonly Stack<(int Length, int LastCharacter, int From, int To)> _prefixes = new([(0, PatternState.NoCharacter, 0, 1)]);
+
+    /// <summary>The states that each of those prefixes leads to.</summary>
+    private readonly List<PatternState> _saved;
+    private string _previous = "";
     private Stack<PatternState> _current = [];
     private Stack<PatternState> _following = [];
     private long _stepsLeft;
@@ -29,12 +39,10 @@ internal sealed class PatternMatcher
     /// <param name="stepsMax">The step limit, shared by all calls of <see cref="Matches"/>.</param>
     public PatternMatcher(string pattern, long stepsMax)
     {
-        if (pattern.Length > LengthMax || pattern.Count(letter => letter is '(' or '|' or '*' or '+' or '?' or '{') > OperatorsMax)
-            throw new FormatException(
-                $"The pattern has more than {LengthMax} characters, or {OperatorsMax} groups, alternatives and repetitions."
-            );
+        if (pattern.Length > LengthMax)
+            throw new FormatException($"The pattern has more than {LengthMax} characters.");
         var build = new PatternParser(pattern).Parse();
-        _start = build(_accepting);
+        _saved = [build(_accepting)];
         _stepsLeft = stepsMax;
     }
 
@@ -43,17 +51,42 @@ internal sealed class PatternMatcher
 
     public bool Matches(string text)
     {
-        _current.Clear();
-        _current.Push(_start);
-        var before = PatternState.NoCharacter;
-        foreach (var character in text.EnumerateRunes())
+        var (length, before) = Resume(text);
+        foreach (var character in text.AsSpan(length).EnumerateRunes())
         {
-            if (!TryAdvance(before, character.Value) || _current.Count == 0)
+            if (!TryAdvance(before, character.Value))
                 return false;
-            before = character.Value;
+            (length, before) = (length + character.Utf16SequenceLength, character.Value);
+            Save(length, before);
+            if (_current.Count == 0)
+                return false;
         }
 
         return TryAdvance(before, PatternState.NoCharacter) && _accepting.LastVisitedPass == _pass;
+    }
+
+    /// <summary>Restores the states of the longest saved prefix of the text.</summary>
+    private (int Length, int LastCharacter) Resume(string text)
+    {
+        var shared = text.AsSpan().CommonPrefixLength(_previous);
+        while (_prefixes.Peek().Length > shared)
+            _prefixes.Pop();
+        var (length, last, from, to) = _prefixes.Peek();
+        _previous = text;
+        _saved.RemoveRange(to, _saved.Count - to);
+        _current.Clear();
+        for (var i = from; i < to && !IsOutOfSteps; i++)
+            _current.Push(_saved[i]);
+        return (length, last);
+    }
+
+    private void Save(int length, int lastCharacter)
+    {
+        if (_saved.Count + _current.Count > SavedStatesMax)
+            return;
+        _prefixes.Push((length, lastCharacter, _saved.Count, _saved.Count + _current.Count));
+        foreach (var state in _current)
+            _saved.Add(state);
     }
 
     /// <summary>

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using static LogCluster.Coordinators.Patterns.PatternState;
 
@@ -11,8 +12,13 @@ internal sealed class PatternParser(string pattern)
 {
     private const int RepetitionsMax = 1_000;
 
+    /// <summary>The states that repetitions may add. Without them, a character of the pattern needs two at most.</summary>
+    private const int RepeatedStatesMax = 10_000;
+
+    private static readonly SearchValues<char> CountCharacters = SearchValues.Create("0123456789,");
+
     private readonly PatternReader _reader = new(pattern);
-    private readonly PatternBuilder _builder = new();
+    private readonly PatternBuilder _builder = new(RepeatedStatesMax + (2 * pattern.Length));
     private Flags _flags;
 
     [Flags]
@@ -34,10 +40,10 @@ internal sealed class PatternParser(string pattern)
 
     private PatternPart Alternatives()
     {
-        var alternatives = Sequence();
+        List<PatternPart> alternatives = [Sequence()];
         while (_reader.Skip("|"))
-            alternatives = _builder.Either(alternatives, Sequence());
-        return alternatives;
+            alternatives.Add(Sequence());
+        return _builder.AnyOf(alternatives);
     }
 
     private PatternPart Sequence()
@@ -81,9 +87,9 @@ internal sealed class PatternParser(string pattern)
     /// <summary>Reads <c>{2}</c>, <c>{2,}</c> or <c>{2,5}</c>. Any other brace stands for itself.</summary>
     private (int Min, int? Max)? Counts()
     {
-        if (_reader.Rest is not ['{', ..] || _reader.Rest.IndexOf('}') is not (> 0 and var end))
+        if (_reader.Rest is not ['{', .. var rest] || rest.IndexOfAnyExcept(CountCharacters) is not (> 0 and var end) || rest[end] != '}')
             return null;
-        var counts = _reader.Rest[1..end].ToString().Split(',', 2);
+        var counts = rest[..end].ToString().Split(',', 2);
         if (!IsCount(counts[0]) || !(counts[^1].Length == 0 || IsCount(counts[^1])))
             return null;
         _reader.ReadUntil("}");
@@ -140,7 +146,7 @@ internal sealed class PatternParser(string pattern)
                 throw _reader.Invalid();
         }
 
-        var content = Alternatives();
+        var content = _builder.Nested(Alternatives);
         _flags = outerFlags;
         return _reader.Skip(")") ? content : throw _reader.Invalid();
     }

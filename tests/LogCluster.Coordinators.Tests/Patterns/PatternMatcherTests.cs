@@ -137,4 +137,25 @@ public sealed class PatternMatcherTests
 
         string OneOf(params string[] choices) => choices[random.Next(choices.Length)];
     }
+
+    [Fact]
+    public void A_list_of_400_names_picks_them_cheaply_among_20_000_similar_ones()
+    {
+        var names = Enumerable.Range(0, 20_000).Select(number => $"company.department.application.events-{number:D5}").ToList();
+        var listed = names.Where((_, index) => index % 50 == 0).ToList();
+        var matcher = Matcher(string.Join('|', listed.Select(name => $"(^{name}(-retry)?$)")));
+        Assert.Equal(listed, names.FindAll(matcher.Matches));
+    }
+
+    [Fact]
+    public void Length_and_depth_have_limits_but_the_number_of_alternatives_has_none()
+    {
+        Assert.True(Matcher(Times(32_767, "|")).Matches(""));
+        Assert.True(Matcher(Times(1_000, "(b|a") + Times(1_000, ")*")).Matches("aab"));
+        Assert.Throws<FormatException>(() => Matcher(Times(32_768, "a")));
+        Assert.Throws<FormatException>(() => Matcher(Times(1_001, "(") + Times(1_001, ")")));
+        Assert.Throws<FormatException>(() => Matcher("a" + Times(6_000, "*(?i)")));
+
+        static string Times(int count, string text) => string.Concat(Enumerable.Repeat(text, count));
+    }
 }
