@@ -13,7 +13,7 @@ public static class KeyPartitioner
     }
 
     /// <summary>Java's String.hashCode over UTF-16 units, with overflow.</summary>
-    private static int JavaHash(string text)
+    public static int JavaHash(string text)
     {
         var hash = 0;
         foreach (var unit in text)

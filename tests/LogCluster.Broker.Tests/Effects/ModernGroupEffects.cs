@@ -58,7 +58,7 @@ internal sealed class ModernGroupEffects(string type)
 
     private KeyEffect[] Common =>
         [
-            new($"group.{type}.heartbeat.interval.ms", "7000", Last(1, member => member.IntervalMs), 7000),
+            new($"group.{type}.heartbeat.interval.ms", "7000", Last(1, member => member.IntervalMs), 7000, NoDelay),
             new($"group.{type}.session.timeout.ms", "60000", DeleteAfterSilenceAsync, ErrorCode.NonEmptyGroup),
             new($"group.{type}.max.size", "1", Last(2, member => member.Error), ErrorCode.GroupMaxSizeReached),
             new($"group.{type}.assignment.interval.ms", "0", Last(2, member => member.Epoch), 3, NoDelay),

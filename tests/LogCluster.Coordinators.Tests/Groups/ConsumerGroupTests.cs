@@ -277,4 +277,69 @@ public sealed class ConsumerGroupTests
         Assert.Equal(-1, _groups.Committed());
         Assert.Empty(_groups.List());
     }
+
+    [Fact]
+    public void A_member_comes_back_soon_only_while_its_assignment_is_pending()
+    {
+        var (first, second) = (Join("a"), Join("b"));
+        Assert.Equal((5_000, 1_000), (first.IntervalMs, second.IntervalMs));
+        Beat(1, first, second);
+        Assert.Equal((5_000, 1_000), (first.IntervalMs, second.IntervalMs));
+        Beat(1, first, second);
+        Assert.Equal((5_000, 5_000), (first.IntervalMs, second.IntervalMs));
+        first.Regex = "t.*";
+        Beat(1, first);
+        Assert.Equal(1_000, first.IntervalMs);
+    }
+
+    [Fact]
+    public void A_join_may_leave_out_its_partitions_but_may_not_claim_any()
+    {
+        var member = new TestConsumer(_groups, "a", "t");
+        Assert.Equal(ErrorCode.None, member.Heartbeat(change: request => request.TopicPartitions = null));
+        Assert.Equal(4, member.Owned.Count);
+        Assert.Equal(ErrorCode.InvalidRequest, member.Heartbeat(epoch: 0));
+    }
+
+    [Theory]
+    [InlineData(5, false)]
+    [InlineData(9, true)]
+    public void A_static_member_changes_its_protocol_and_back_without_a_rebalance(short version, bool learnsThatItLeads)
+    {
+        var other = TwoClassicInstances();
+        var modern = Join("a", "i");
+        Beat(2, modern);
+        Assert.Equal(["t-0", "t-1"], modern.Partitions);
+        Assert.Equal(ErrorCode.None, _groups.Heartbeat(other));
+        modern.Heartbeat(-2);
+        var back = Replies.Result(_groups.BeginJoin(GroupFixture.JoinRequest(instanceId: "i"), version));
+        Assert.Equal((other.GenerationId, 2), (back.GenerationId, SyncedCount(back)));
+        Assert.Equal((learnsThatItLeads, learnsThatItLeads), (back.Leader == back.MemberId, back.SkipAssignment));
+        _groups.FailOver();
+        Assert.Equal((ErrorCode.None, ErrorCode.None), (_groups.Heartbeat(back), _groups.Heartbeat(other)));
+        Assert.Equal(ErrorCode.GroupIdNotFound, Describe().ErrorCode);
+    }
+
+    [Fact]
+    public void An_upgrade_assigns_the_partitions_that_the_classic_leader_has_missed()
+    {
+        var other = TwoClassicInstances();
+        _groups.Image = _groups.Image.WithTopic("t", 6);
+        Assert.Equal(3, Join("a", "i").Owned.Count);
+        Assert.Equal(ErrorCode.RebalanceInProgress, _groups.Heartbeat(other));
+    }
+
+    /// <summary>Makes a stable classic group of the instances i and j, and returns j.</summary>
+    private JoinGroupResponse TwoClassicInstances()
+    {
+        var leader = Replies.Result(_groups.BeginJoin(GroupFixture.JoinRequest(instanceId: "i")));
+        var joining = _groups.BeginJoin(GroupFixture.JoinRequest(instanceId: "j"));
+        leader = Replies.Result(_groups.BeginJoin(GroupFixture.JoinRequest(leader.MemberId, "i")));
+        var other = Replies.Result(joining);
+        _ = _groups.BeginSync(leader, (leader.MemberId, Pair(0)), (other.MemberId, Pair(2)));
+        Assert.Equal(2, SyncedCount(other));
+        return other;
+
+        static string Pair(int first) => Encoding.UTF8.GetString(ConsumerProtocol.WriteAssignment([new("t", first), new("t", first + 1)]));
+    }
 }

@@ -19,7 +19,7 @@ public sealed class StickyTaskAssignorTests
     private void Assign(IEnumerable<StreamsMember> members, int partitionCount, int standbys, params string[] tags) =>
         _targets = StickyTaskAssignor.Assign(
             members.Select(member => (member, _targets.GetValueOrDefault(member.Id, ValueSet<StreamsTask>.Empty), TaskProgress.None)),
-            new(StreamsTopology.From(TestTopology.Counting()), MetadataImage.Empty.WithCountingTopics(partitionCount)),
+            TopologyLayout.Of(StreamsTopology.From(TestTopology.Counting()), MetadataImage.Empty.WithCountingTopics(partitionCount)),
             new(standbys, new(tags))
         );
 

@@ -176,4 +176,56 @@ public sealed class StreamsGroupTests
         _groups.FailOver();
         Assert.Equal(7, _groups.Committed());
     }
+
+    [Fact]
+    public void A_task_that_changes_its_role_never_leaves_its_member()
+    {
+        Configure("streams.num.standby.replicas", "1");
+        var first = Join("a");
+        Settle(first);
+        var second = Join("b");
+        first.Heartbeat();
+        Assert.Equal([TaskRole.Active, TaskRole.Standby], RolesOfStores(first));
+        _groups.FailOver();
+        Settle(first, second);
+        var (epoch, owned) = (second.Last.Response.MemberEpoch, second.Owned);
+        first.Heartbeat(request => request.MemberEpoch = -1);
+        second.Heartbeat();
+        Assert.Equal([TaskRole.Active, TaskRole.Active], RolesOfStores(second));
+        // As if that response were lost.
+        second.Owned = owned;
+        Assert.Equal(ErrorCode.None, second.Heartbeat(request => request.MemberEpoch = epoch));
+        Assert.Equal([TaskRole.Active, TaskRole.Active], RolesOfStores(second));
+    }
+
+    [Fact]
+    public void A_standby_task_runs_until_the_active_one_is_free()
+    {
+        Configure("streams.num.standby.replicas", "2");
+        _groups.Image = _groups.Image.WithCountingTopics(6);
+        var first = Join("a");
+        Settle(first);
+        TestStreamThread[] others = [Join("b"), Join("c")];
+        // The first member is slow to revoke. The second keeps standby tasks for the third, and inherits their active ones.
+        Settle(others);
+        var standbys = others[0].Owned;
+        Assert.NotEmpty(standbys);
+        others[1].Heartbeat(request => request.MemberEpoch = -1);
+        Settle(others[0]);
+        Assert.Equal(standbys, others[0].Owned);
+        Settle(first, others[0]);
+        Assert.Contains(standbys, task => others[0].Owned.Contains(task.Active));
+    }
+
+    [Fact]
+    public void A_member_may_join_without_lists_and_comes_back_soon_for_its_first_tasks()
+    {
+        var member = Join("a", request => (request.ActiveTasks, request.StandbyTasks, request.WarmupTasks) = (null, null, null));
+        Assert.Equal(1_000, member.Last.Response.HeartbeatIntervalMs);
+        Settle(member);
+        Assert.Equal((4, 5_000), (member.Owned.Count, member.Last.Response.HeartbeatIntervalMs));
+    }
+
+    private static IEnumerable<TaskRole> RolesOfStores(TestStreamThread member) =>
+        member.Owned.Where(task => task.Subtopology == "1").Select(task => task.Role);
 }

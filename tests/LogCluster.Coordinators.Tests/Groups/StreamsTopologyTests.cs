@@ -9,7 +9,7 @@ public sealed class StreamsTopologyTests
 {
     private readonly StreamsGroupHeartbeatRequest.StreamsTopology _declared = TestTopology.Counting();
 
-    private TopologyLayout Layout(MetadataImage image) => new(StreamsTopology.From(_declared), image);
+    private TopologyLayout Layout(MetadataImage image) => TopologyLayout.Of(StreamsTopology.From(_declared), image);
 
     [Fact]
     public void Internal_topics_follow_the_widest_source()
@@ -63,5 +63,32 @@ public sealed class StreamsTopologyTests
             mistake(topology.Subtopologies);
             Assert.Equal(ErrorCode.StreamsInvalidTopology, StreamsTopology.From(topology).Validate()?.Code);
         });
+    }
+
+    [Theory]
+    [InlineData("2", "3", 3)]
+    [InlineData("3", "2", 5)]
+    [InlineData("2", "10", 3)]
+    [InlineData("2", "11", 5)]
+    public void A_topic_with_two_writers_follows_the_one_that_Kafka_visits_first_or_stays_as_wide_as_it_is(
+        string narrow,
+        string wide,
+        int count
+    )
+    {
+        _declared.Subtopologies[0].SubtopologyId = narrow;
+        _declared.Subtopologies.Add(
+            new()
+            {
+                SubtopologyId = wide,
+                SourceTopics = ["u"],
+                RepartitionSinkTopics = ["shuffle"],
+            }
+        );
+        var image = MetadataImage.Empty.WithTopic("t", 3).WithTopic("u", 5);
+        Assert.Equal([count, count], Layout(image).TopicsToCreate().Select(topic => topic.NumPartitions));
+        Assert.Null(Layout(image.WithTopic("shuffle", count).WithTopic("store", count)).Problem);
+        Assert.Null(Layout(image.WithTopic("shuffle", 5).WithTopic("store", 5)).Problem);
+        Assert.Equal(StreamsStatusCode.IncorrectlyPartitionedTopics, Layout(image.WithTopic("shuffle", 4)).Problem?.Code);
     }
 }

@@ -19,12 +19,14 @@ internal sealed class TestConsumer(GroupFixture groups, string id, params string
 
     public int Epoch { get; set; }
 
+    public int IntervalMs { get; private set; }
+
     public List<TopicIdPartition> Owned { get; set; } = [];
 
     public IEnumerable<string> Partitions =>
         Owned.WithNames(groups.Image).Select(partition => $"{partition}").Order(StringComparer.Ordinal);
 
-    public ErrorCode Heartbeat(int? epoch = null)
+    public ErrorCode Heartbeat(int? epoch = null, Action<ConsumerGroupHeartbeatRequest>? change = null)
     {
         var request = new ConsumerGroupHeartbeatRequest
         {
@@ -40,6 +42,7 @@ internal sealed class TestConsumer(GroupFixture groups, string id, params string
                 (topic, indexes) => new ConsumerGroupHeartbeatRequest.OwnedPartitions { TopicId = topic, Partitions = indexes }
             ),
         };
+        change?.Invoke(request);
         var response = groups.Call(coordinator =>
             coordinator.Consumers.HeartbeatAsync(request, version: 1, new("c", "/host"), MayDescribe)
         );
@@ -48,6 +51,7 @@ internal sealed class TestConsumer(GroupFixture groups, string id, params string
                 response.MemberEpoch,
                 [.. assigned.TopicPartitions.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))]
             );
+        IntervalMs = response.HeartbeatIntervalMs;
         return response.ErrorCode;
     }
 

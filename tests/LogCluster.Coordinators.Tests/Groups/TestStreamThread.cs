@@ -16,7 +16,7 @@ internal sealed class TestStreamThread(GroupFixture groups, string id)
 
     public StreamsHeartbeatResult Last { get; private set; } = new(new(), []);
 
-    public List<StreamsTask> Owned { get; private set; } = [];
+    public List<StreamsTask> Owned { get; set; } = [];
 
     public IEnumerable<StreamsStatusCode> Statuses => Last.Response.Status!.Select(status => (StreamsStatusCode)status.StatusCode);
 

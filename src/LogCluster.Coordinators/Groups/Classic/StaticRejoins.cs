@@ -50,7 +50,13 @@ internal static class StaticRejoins
     )
     {
         decision.Write(GroupRecords.Group(group, decision.WallClockMs, other => other.Assignment));
-        var reply = JoinReplies.Accepted(group, member.Id, skipAssignment: group.IsLeader(member.Id));
+        PendingRequests.ReplyToJoin(member, ReplyInSameGeneration(group, member.Id, join, leaderBefore), decision);
+    }
+
+    /// <summary>Accepts a member into a stable group. A leader learns the members, but must not assign (KIP-814).</summary>
+    public static JoinGroupResponse ReplyInSameGeneration(ClassicGroup group, string memberId, JoinCommand join, string leaderBefore)
+    {
+        var reply = JoinReplies.Accepted(group, memberId, skipAssignment: group.IsLeader(memberId));
         if (!join.SupportsSkippingAssignment)
         {
             // As a leader it would compute an assignment that the other members never receive.
@@ -59,6 +65,6 @@ internal static class StaticRejoins
             reply.Leader = leaderBefore;
         }
 
-        PendingRequests.ReplyToJoin(member, reply, decision);
+        return reply;
     }
 }

@@ -31,6 +31,7 @@ internal static class ClassicMembers
         if (join is { IsNewMember: true, InstanceId: null, RequiresKnownMemberId: true })
             return JoinReplies.Rejected(memberId, ErrorCode.MemberIdRequired);
 
+        var changesProtocol = group.FindStatic(join.InstanceId) is { Classic: null };
         group.TakeOverInstance(memberId, join.InstanceId, decision);
         var before = group.Find(memberId) ?? new ConsumerMember { Id = memberId, InstanceId = join.InstanceId };
         var member = before with
@@ -46,6 +47,8 @@ internal static class ClassicMembers
         ConsumerHeartbeats.Subscribe(group, before, member, decision);
         member = ConsumerHeartbeats.Reconcile(group, before, member, new(subscription.Owned().WithIds(decision.Image)), decision);
         group.Activity.Cancel(memberId, MemberTimeout.Join);
+        if (changesProtocol && Migrations.TryDowngradeInPlace(group, memberId, decision) is { } classic)
+            return StaticRejoins.ReplyInSameGeneration(classic, memberId, join, leaderBefore: "");
         group.FenceAfter(member.RebalanceTimeoutMs, memberId, MemberTimeout.Sync, decision);
         return new()
         {

@@ -27,6 +27,8 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
 
     public int ClassicMemberCount { get; private set; }
 
+    public bool HasOnlyClassicMembers => ClassicMemberCount == Members.Count;
+
     public RegexResolver Resolver { get; } = new();
 
     /// <summary>Resolved regular expressions that no member has any more.</summary>
@@ -115,6 +117,9 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
 
     protected override int? AssignmentEpochOf(ConsumerMember member, string topic, TopicIdPartition partition) =>
         member.OwnedSince(partition);
+
+    protected override bool AwaitsAssignment(ConsumerMember member) =>
+        base.AwaitsAssignment(member) || (member.Regex.Length > 0 && MatchesOf(member.Regex) is null);
 
     protected override bool UsesClassicProtocol(ConsumerMember member) => member.Classic is not null;
 

@@ -28,6 +28,9 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
     {
         if (version < OwnMemberIdVersion && request is { MemberId: "", MemberEpoch: ModernMember.JoinEpoch })
             request.MemberId = coordinator.UniqueId();
+        // A member that joins owns nothing. librdkafka may leave out the list when it subscribes right after it has unsubscribed.
+        if (request.MemberEpoch == ModernMember.JoinEpoch)
+            request.TopicPartitions ??= [];
         if (Validate(request) is { } fault)
             return Task.FromResult(ConsumerHeartbeats.Rejected(fault));
         var heartbeat = new ConsumerHeartbeat(request, client, mayDescribe);

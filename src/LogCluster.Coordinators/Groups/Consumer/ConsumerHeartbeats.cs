@@ -34,7 +34,7 @@ internal static class ConsumerHeartbeats
         {
             MemberId = member.Id,
             MemberEpoch = member.Epoch,
-            HeartbeatIntervalMs = decision.ConfigOf(group.Id).ConsumerHeartbeatIntervalMs,
+            HeartbeatIntervalMs = group.HeartbeatIntervalMs(member, decision.ConfigOf(group.Id).ConsumerHeartbeatIntervalMs),
         };
         if (
             !member.HasAssignmentOf(before)
@@ -65,7 +65,9 @@ internal static class ConsumerHeartbeats
         group.Resolver.DropUnused(group, decision);
         // A new regular expression raises the epoch when it is resolved.
         var hasOtherMatches = member.Regex != before.Regex && (member.Regex.Length == 0 || group.MatchesOf(member.Regex) is not null);
-        if (hasOtherMatches || !member.Topics.Equals(before.Topics) || assignor != group.AssignorOf(decision.Context.Config))
+        // Classic members cannot ask for an assignor, and soon assign by themselves again.
+        var hasOtherAssignor = assignor != group.AssignorOf(decision.Context.Config) && !group.HasOnlyClassicMembers;
+        if (hasOtherMatches || !member.Topics.Equals(before.Topics) || hasOtherAssignor)
             group.OnSubscribed(member, isNew, decision);
     }
 

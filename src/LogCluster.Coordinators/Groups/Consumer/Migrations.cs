@@ -51,6 +51,7 @@ internal static class Migrations
         var (records, epoch) = (new ConsumerRecords(classic.Id), Math.Max(classic.Generation, ModernGroup.InitialEpoch));
         // A new member owns nothing and may not know its id. It simply joins again.
         var members = classic.Members.Where(member => !member.IsNew).ToList();
+        var wasStable = classic.State == ClassicGroupState.Stable;
         var owned = OwnedBy(members, decision.Image);
         decision.Write(GroupRecords.GroupTombstone(classic.Id));
         decision.Write(records.Epoch(epoch, metadataHash: 0));
@@ -66,8 +67,18 @@ internal static class Migrations
             PendingRequests.ReplyToSync(member, new() { ErrorCode = ErrorCode.RebalanceInProgress }, decision);
         }
         decision.Apply(records.TargetEpoch(epoch, assignedAtMs: 0));
-        decision.Table.Find(classic.Id)!.Group!.Resume(decision);
+        var group = (ConsumerGroup)decision.Table.Find(classic.Id)!.Group!;
+        // With the hash of its topics the group keeps its epoch, so a static member can change its protocol without a rebalance.
+        if (wasStable && IsFullyAssigned(group, decision.Image))
+            decision.Apply(group.EpochRecord(epoch, decision));
+        group.Resume(decision);
     }
+
+    /// <summary>Whether each subscribed partition has a reader. A classic leader may not have noticed the newest ones.</summary>
+    private static bool IsFullyAssigned(ConsumerGroup group, MetadataImage image) =>
+        !group.IsHeldIn(image)
+        && group.Members.Sum(member => group.WantedBy(member, image).Count())
+            == group.Topics.Sum(topic => image.FindTopic(topic)?.Partitions.Count ?? 0);
 
     /// <summary>During a rebalance a cooperative member still reads the partitions that it named when it joined.</summary>
     private static ILookup<ClassicMember, TopicIdPartition> OwnedBy(List<ClassicMember> members, MetadataImage image)
@@ -108,12 +119,28 @@ internal static class Migrations
     /// </summary>
     public static bool TryDowngrade(ConsumerGroup group, GroupDecisionBuilder decision)
     {
-        if (group.IsEmpty || group.ClassicMemberCount < group.Members.Count || group.Members.Count > decision.Settings.SizeMax)
+        if (Downgrade(group, leaderId: null, decision) is not { } classic)
             return false;
+        // One member has to learn that it leads, because the leader watches the topics from now on.
+        Rebalances.Prepare(classic, new(RebalanceCause.Downgraded, "only members of the classic protocol are left"), decision);
+        return true;
+    }
+
+    /// <summary>
+    /// Converts a stable group without a rebalance, when its last member of the new protocol returns as a static classic one. That member
+    /// becomes the leader. Null if the group stays as it is.
+    /// </summary>
+    public static ClassicGroup? TryDowngradeInPlace(ConsumerGroup group, string memberId, GroupDecisionBuilder decision) =>
+        group.IsReconciled && IsFullyAssigned(group, decision.Image) ? Downgrade(group, memberId, decision) : null;
+
+    private static ClassicGroup? Downgrade(ConsumerGroup group, string? leaderId, GroupDecisionBuilder decision)
+    {
+        if (group.IsEmpty || !group.HasOnlyClassicMembers || group.Members.Count > decision.Settings.SizeMax)
+            return null;
         var generation = group.Members.First().Epoch;
         if (!PolicyOf(decision.Context.Config).HasFlag(MigrationPolicy.Downgrade) || !group.Members.All(IsSettled))
-            return false;
-        var draft = new ClassicGroup(group.Id) { Generation = generation };
+            return null;
+        var draft = new ClassicGroup(group.Id) { Generation = generation, LeaderId = leaderId };
         foreach (var member in group.Members)
             draft.Add(Downgraded(member, decision.Image));
         draft.Protocol = ProtocolSelection.Select(draft.Members);
@@ -121,9 +148,7 @@ internal static class Migrations
 
         var classic = (ClassicGroup)decision.Table.Find(group.Id)!.Group!;
         classic.Resume(decision);
-        // One member has to learn that it leads, because the leader watches the topics from now on.
-        Rebalances.Prepare(classic, new(RebalanceCause.Downgraded, "only members of the classic protocol are left"), decision);
-        return true;
+        return classic;
 
         bool IsSettled(ConsumerMember member) =>
             member.Epoch == generation && member.Revoking.IsEmpty && group.Activity.Find(member.Id, MemberTimeout.Sync) is null;

@@ -69,6 +69,9 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     where TMember : ModernMember, new()
     where TTarget : class
 {
+    /// <summary>No shorter, because librdkafka also takes the interval as the timeout of its next heartbeat.</summary>
+    private const int PendingIntervalMs = 1_000;
+
     private readonly SortedDictionary<string, TMember> _members = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, string> _staticMembers = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, TTarget> _targets = new(StringComparer.Ordinal);
@@ -107,6 +110,15 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     public abstract Func<IReadOnlyDictionary<string, TTarget>> PlanAssignment(GroupDecisionBuilder decision);
 
     public virtual int SessionTimeoutMs(TMember member, GroupConfig config) => config.Int($"{Type}.session.timeout.ms");
+
+    /// <summary>
+    /// When the member should send its next heartbeat. Only a response can bring an assignment, so a member that waits for one comes back
+    /// sooner. That adds at most 1,000 heartbeats a second to a group.
+    /// </summary>
+    public int HeartbeatIntervalMs(TMember member, int configuredMs) =>
+        AwaitsAssignment(member) ? Math.Min(configuredMs, Math.Max(PendingIntervalMs, Members.Count)) : configuredMs;
+
+    protected virtual bool AwaitsAssignment(TMember member) => IsAssigning || member.State == MemberState.Unreleased;
 
     /// <summary>The record of the next group epoch.</summary>
     public virtual StateRecord EpochRecord(int epoch, GroupDecisionBuilder decision) => Records.Epoch(epoch, HashOfTopics(decision.Image));

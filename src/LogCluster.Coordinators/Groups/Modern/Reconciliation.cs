@@ -9,6 +9,10 @@ namespace LogCluster.Coordinators.Groups.Modern;
 /// Moves one member towards its target assignment (KIP-848). The member first revokes the partitions or tasks that it loses, in its old
 /// epoch. Then it gets the epoch of the target, and each new one as soon as its owner has revoked it.
 /// </summary>
+/// <remarks>
+/// A task of Kafka Streams that only changes its role never leaves the member, which would close its store and have to rebuild it. So a
+/// standby task stays until the step that makes it active, and an active task becomes a standby in the step that revokes it.
+/// </remarks>
 internal static class Reconciliation
 {
     extension<TMember, T>(OwningGroup<TMember, T> group)
@@ -32,13 +36,20 @@ internal static class Reconciliation
             if (!HasRevoked(member.Revoking))
                 return member;
             // The target stays as it is, so each member gets its partitions back after the hold.
-            var target = group.IsHeldIn(decision.Image) ? [] : group.WantedBy(member, decision.Image).ToList();
+            var target = group.IsHeldIn(decision.Image) ? [] : group.WantedBy(member, decision.Image).ToHashSet();
             var lost = member.Assigned.RemoveRange(target);
+            lost = lost.RemoveRange(lost.Keys.Where(item => group.IsPassive(item) && group.OtherRolesOf(item).Any(target.Contains)));
             var kept = member.Assigned.RemoveRange(lost.Keys);
             if (!HasRevoked(lost))
+            {
+                var demoted = lost
+                    .Keys.SelectMany(group.OtherRolesOf)
+                    .Where(item => target.Contains(item) && !group.HasOtherOwner(member, item));
+                kept = kept.SetItems(demoted.Select(item => KeyValuePair.Create(item, member.Epoch)));
                 return member with { State = MemberState.Unrevoked, PreviousEpoch = member.Epoch, Assigned = kept, Revoking = lost };
+            }
 
-            var missing = target.FindAll(item => !kept.ContainsKey(item));
+            var missing = target.Where(item => !kept.ContainsKey(item)).ToList();
             var free = missing.FindAll(item => rules.MayAssign(group.HasOtherOwner(member, item)));
             var state = free.Count == missing.Count ? MemberState.Stable : MemberState.Unreleased;
             if (state == member.State && member.Epoch == group.AssignmentEpoch && free.Count == 0 && lost.IsEmpty)
@@ -48,7 +59,8 @@ internal static class Reconciliation
                 State = state,
                 Epoch = group.AssignmentEpoch,
                 PreviousEpoch = member.Epoch,
-                Assigned = kept.AddRange(free.Select(item => KeyValuePair.Create(item, group.AssignmentEpoch))),
+                Assigned = kept.RemoveRange(free.SelectMany(group.OtherRolesOf))
+                    .AddRange(free.Select(item => KeyValuePair.Create(item, group.AssignmentEpoch))),
                 Revoking = member.Revoking.Clear(),
             };
 
@@ -61,7 +73,11 @@ internal static class Reconciliation
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
                 return fault;
             var member = group.Find(memberId)!;
-            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(member.Assigned.ContainsKey) == true);
+            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(MayOwn) == true);
+
+            // The member may have missed the response that promoted its standby task.
+            bool MayOwn(T item) =>
+                member.Assigned.ContainsKey(item) || (group.IsPassive(item) && group.OtherRolesOf(item).Any(member.Assigned.ContainsKey));
         }
 
         /// <param name="epoch">One of the two epochs with which a member leaves.</param>
@@ -90,6 +106,12 @@ internal abstract class OwningGroup<TMember, T>(string id) : ModernGroup<TMember
 
     /// <summary>The member has to wait for the item until another member has revoked it.</summary>
     public abstract bool HasOtherOwner(TMember member, T item);
+
+    /// <summary>The same task in each other role. A partition has no roles.</summary>
+    public virtual IEnumerable<T> OtherRolesOf(T item) => [];
+
+    /// <summary>The item only keeps a copy of some state, so it can change its role without a revocation.</summary>
+    public virtual bool IsPassive(T item) => false;
 
     protected override bool HasRevokedAll(GroupDecisionBuilder decision) => !Members.Any(member => member.Owned.Any());
 }

@@ -70,7 +70,7 @@ internal static class ShareHeartbeats
         {
             MemberId = member.Id,
             MemberEpoch = member.Epoch,
-            HeartbeatIntervalMs = decision.ConfigOf(group.Id).ShareHeartbeatIntervalMs,
+            HeartbeatIntervalMs = group.HeartbeatIntervalMs(member, decision.ConfigOf(group.Id).ShareHeartbeatIntervalMs),
         };
         if (request.SubscribedTopicNames is not null || request.MemberEpoch != before.Epoch || !member.Assigned.Equals(before.Assigned))
             response.Assignment = new()

@@ -55,7 +55,7 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     public TopologyLayout LayoutIn(MetadataImage image)
     {
         if (_cached.Layout?.Topology != Topology || _cached.ImageOffset != image.NextOffset)
-            _cached = (new TopologyLayout(Topology, image), image.NextOffset);
+            _cached = (TopologyLayout.Of(Topology, image), image.NextOffset);
         return _cached.Layout!;
     }
 
@@ -66,6 +66,11 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
         return _copies.CountOf((member.ProcessId, item.Active)) > ownCopies
             || (item.Role == TaskRole.Active && _owned.Contains(item) && member.OwnedSince(item) is null);
     }
+
+    public override IEnumerable<StreamsTask> OtherRolesOf(StreamsTask item) =>
+        Enum.GetValues<TaskRole>().Where(role => role != item.Role).Select(role => item with { Role = role });
+
+    public override bool IsPassive(StreamsTask item) => item.Role != TaskRole.Active;
 
     public override Func<IReadOnlyDictionary<string, ValueSet<StreamsTask>>> PlanAssignment(GroupDecisionBuilder decision)
     {

@@ -18,6 +18,9 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
         Requester? requester = null
     )
     {
+        // A member that joins owns nothing, whether it says so or not.
+        if (request is { MemberEpoch: ModernMember.JoinEpoch, ActiveTasks: null, StandbyTasks: null, WarmupTasks: null })
+            (request.ActiveTasks, request.StandbyTasks, request.WarmupTasks) = ([], [], []);
         var topology = request.Topology is { } declared ? StreamsTopology.From(declared) : null;
         if ((FlawOf(request) is { } flaw ? new(ErrorCode.InvalidRequest, flaw) : topology?.Validate()) is { } fault)
             return Task.FromResult(StreamsHeartbeats.Rejected(fault));

@@ -118,7 +118,7 @@ internal static class StreamsHeartbeats
         {
             MemberId = member.Id,
             MemberEpoch = member.Epoch,
-            HeartbeatIntervalMs = config.StreamsHeartbeatIntervalMs,
+            HeartbeatIntervalMs = group.HeartbeatIntervalMs(member, config.StreamsHeartbeatIntervalMs),
             TaskOffsetIntervalMs = config.StreamsTaskOffsetIntervalMs,
             AcceptableRecoveryLag = config.StreamsAcceptableRecoveryLag,
             Status =

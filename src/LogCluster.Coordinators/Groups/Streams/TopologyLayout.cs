@@ -13,10 +13,10 @@ internal sealed class TopologyLayout
 {
     private readonly Dictionary<string, int> _counts;
 
-    public TopologyLayout(StreamsTopology topology, MetadataImage image)
+    private TopologyLayout(StreamsTopology topology, MetadataImage image, bool followsWidestWriter)
     {
         Topology = topology;
-        _counts = DeriveCounts(topology, topic => image.FindTopic(topic)?.Partitions.Count ?? 0);
+        _counts = DeriveCounts(topology, topic => image.FindTopic(topic)?.Partitions.Count ?? 0, followsWidestWriter);
         if (topology.SourceTopics.Where(topic => image.FindTopic(topic) is null).ToList() is { Count: > 0 } absent)
         {
             Problem = new(StreamsStatusCode.MissingSourceTopics, $"Source topics {Excerpt.OfNames(absent)} are missing.");
@@ -52,6 +52,19 @@ internal sealed class TopologyLayout
 
     private List<StreamsGroupTopologyValue.TopicInfo> Missing { get; } = [];
 
+    /// <summary>
+    /// A repartition topic with several writers follows the first one, as in Kafka's streams groups. The classic protocol follows the
+    /// widest one, and topics that exist with those numbers are good, too.
+    /// </summary>
+    public static TopologyLayout Of(StreamsTopology topology, MetadataImage image)
+    {
+        var layout = new TopologyLayout(topology, image, followsWidestWriter: false);
+        if (layout.Problem?.Code != StreamsStatusCode.IncorrectlyPartitionedTopics)
+            return layout;
+        var widest = new TopologyLayout(topology, image, followsWidestWriter: true);
+        return widest.Problem?.Code == StreamsStatusCode.IncorrectlyPartitionedTopics ? layout : widest;
+    }
+
     public int PartitionCountOf(string topic) => _counts.GetValueOrDefault(topic);
 
     /// <summary>Returns the number of tasks of a subtopology; 0 for an unknown one.</summary>
@@ -79,26 +92,51 @@ internal sealed class TopologyLayout
             }),
         });
 
-    /// <summary>A repartition topic without a number of its own gets that of the widest input of the subtopologies that write it.</summary>
-    public static Dictionary<string, int> DeriveCounts(StreamsTopology topology, Func<string, int> ofSource)
+    /// <summary>A repartition topic without a number of its own gets that of the widest input of a subtopology that writes it.</summary>
+    public static Dictionary<string, int> DeriveCounts(
+        StreamsTopology topology,
+        Func<string, int> ofSource,
+        bool followsWidestWriter = false
+    )
     {
         var counts = topology.SourceTopics.Distinct(StringComparer.Ordinal).ToDictionary(topic => topic, ofSource, StringComparer.Ordinal);
         foreach (var topic in topology.InternalTopics.Where(topic => topic.Partitions > 0))
             counts.TryAdd(topic.Name, topic.Partitions);
         var given = counts.Keys.ToHashSet(StringComparer.Ordinal);
+        var parts = InKafkasOrder(topology.Value.Subtopologies);
         for (var hasGrown = true; hasGrown; )
         {
             hasGrown = false;
-            foreach (var part in topology.Value.Subtopologies)
+            foreach (var part in parts)
             {
                 var widest = topology.InputsOf(part.SubtopologyId).Select(topic => counts.GetValueOrDefault(topic)).DefaultIfEmpty().Max();
-                foreach (
-                    var sink in part.RepartitionSinkTopics.Where(sink => !given.Contains(sink) && counts.GetValueOrDefault(sink) < widest)
-                )
-                    (counts[sink], hasGrown) = (widest, true);
+                foreach (var sink in part.RepartitionSinkTopics)
+                {
+                    var isFinal = followsWidestWriter ? given.Contains(sink) : counts.ContainsKey(sink);
+                    if (!isFinal && counts.GetValueOrDefault(sink) < widest)
+                        (counts[sink], hasGrown) = (widest, true);
+                }
             }
         }
         return counts;
+    }
+
+    /// <summary>
+    /// Kafka visits subtopologies in the order of a Java hash table of their ids. We must get its numbers, or it could not take a group
+    /// back. The table has 16 buckets, and doubles when it is more than three quarters full.
+    /// </summary>
+    private static List<StreamsGroupTopologyValue.Subtopology> InKafkasOrder(List<StreamsGroupTopologyValue.Subtopology> parts)
+    {
+        var buckets = 16;
+        while (parts.Count * 4 > buckets * 3)
+            buckets *= 2;
+        return
+        [
+            .. from part in parts
+            let hash = KeyPartitioner.JavaHash(part.SubtopologyId)
+            orderby (hash ^ (hash >>> 16)) & (buckets - 1)
+            select part,
+        ];
     }
 
     /// <summary>Joined topics need equal partition counts. Only repartition topics without a number of their own can adapt.</summary>
