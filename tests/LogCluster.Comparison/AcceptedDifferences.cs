@@ -13,6 +13,8 @@ internal static class AcceptedDifferences
     private const string OwnWords = "we word the same error differently";
     private const string NamedLimit = "our message names the broker's key for the limit, and Kafka's its value";
     private const string JoinsAgain = "a member whose group is gone must join again, which UNKNOWN_MEMBER_ID makes it do";
+    private const string ClearJoin = "we accept a join that does not list what it owns, because that can only be nothing";
+    private const string OwnMemberId = "the id of a classic member has the same form in every type of group";
     private const string OldestAssignment = "we encode the same partitions in version 0, which every client reads";
     private const string ResetHasEpoch = "a reset raises the group epoch, which fences leaders that have the old state";
     private const string OwnConfig = "we have our own keys, and defaults that let a node start without configuration";
@@ -165,6 +167,12 @@ internal static class AcceptedDifferences
         ),
         new(ApiKey.SyncGroup, "the classic member gets its part", "Assignment", OldestAssignment),
         new(ApiKey.DescribeGroups, "classic again", "MemberAssignment", OldestAssignment),
+        new(ApiKey.ConsumerGroupHeartbeat, "a join without a list", "", ClearJoin),
+        new(ApiKey.StreamsGroupHeartbeat, "a join without lists", "", ClearJoin),
+        new(ApiKey.JoinGroup, "the instance is classic again", "MemberId", OwnMemberId),
+        new(ApiKey.DescribeGroups, "classic again, without", "Members[", OwnMemberId),
+        .. from part in new[] { "Leader", "Members", "SkipAssignment" }
+        select new Rule(ApiKey.JoinGroup, "the instance is classic again", part, "we name a leader, which then watches the topics"),
         new(ApiKey.StreamsGroupHeartbeat, "", "ErrorMessage", OwnWords),
         new(ApiKey.StreamsGroupHeartbeat, "", "StatusDetail", OwnWords),
         new(ApiKey.StreamsGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
@@ -221,6 +229,7 @@ internal static class AcceptedDifferences
             _ when $"{difference.Kafka}{difference.Own}".Contains("AuthorizationFailed", StringComparison.Ordinal) => null,
             { Own: "\"Cluster authorization failed.\"", Kafka: { } message }
                 when message.StartsWith("\"Request ", StringComparison.Ordinal) => "Kafka's message repeats the whole request",
+            { Path: "HeartbeatIntervalMs", Own: "1000", Kafka: not "0" } => "a member that waits for its assignment comes back sooner",
             _ => Array.Find(Rules, rule => rule.IsFor(call, difference))?.Reason,
         };
 

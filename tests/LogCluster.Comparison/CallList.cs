@@ -94,6 +94,9 @@ internal sealed class CallList
         };
     }
 
+    /// <summary>Demands a line in our response to the last call. An accepted difference alone would also let Kafka's value pass.</summary>
+    public void Demand(string path, string value) => _calls[^1] = _calls[^1] with { Demanded = (path, value) };
+
     public void End(string key, string name)
     {
         var begun = _calls.FindLast(call => call.Begins == key)!;
@@ -119,6 +122,9 @@ internal sealed record Call(ApiKey Api, short Version, string Name, bool IsRead,
 {
     /// <summary>The key that a later call uses to get the response; null if the response does not wait.</summary>
     public string? Begins { get; init; }
+
+    /// <summary>A line that our response must have, whatever Kafka says.</summary>
+    public (string Path, string Value)? Demanded { get; init; }
 }
 
 /// <summary>Builds a request for one of the two brokers, from its earlier responses.</summary>

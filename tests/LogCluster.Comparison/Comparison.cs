@@ -30,6 +30,8 @@ internal sealed class Comparison(Peer kafka, Peer own, TextWriter? transcript)
             var actual = await call.Run(own);
             var different = Different(expected, actual).ToList();
             var open = different.Where(difference => AcceptedDifferences.ReasonFor(call, difference) is null).ToList();
+            if (call.Demanded is var (path, value) && actual.Lines.GetValueOrDefault(path) is var found && found != value)
+                open.Add(new($"{path} must be {value}", expected.Lines.GetValueOrDefault(path), found));
             if (open.Count > 0 && call.IsRead && repeat < RepeatsMax && !actual.IsClosedConnection)
             {
                 await RealTime.PassAsync(RepeatDelay);

@@ -3,16 +3,18 @@ using LogCluster.Comparison.Brokers;
 using LogCluster.Comparison.Responses;
 using LogCluster.Comparison.Scenarios;
 
-// usage: LogCluster.Comparison [--cluster|--access|--access-split] SERVER KAFKA [PORT] [TRANSCRIPT]
+// usage: LogCluster.Comparison [--cluster|--access|--access-split|--groups] SERVER KAFKA [PORT] [TRANSCRIPT]
 // SERVER is the executable of our node, KAFKA the directory of the script "cluster", and TRANSCRIPT a file for Kafka's responses.
 // With --cluster there are three nodes of each kind, and the calls go to followers and other brokers too.
 // --access tries every API with every permission; with --access-split our controller is a node of its own.
+// --groups makes only the calls of consumer groups, streams groups and quotas.
 // The exit code is 1 if a difference is not accepted.
 var isCluster = args[0] == "--cluster";
+var isGroups = args[0] == "--groups";
 var isSplit = args[0] == "--access-split";
 var isAccess = isSplit || args[0] == "--access";
 var properties = isAccess ? AccessCalls.Properties : AllCalls.Properties;
-args = isCluster || isAccess ? args[1..] : args;
+args = isCluster || isAccess || isGroups ? args[1..] : args;
 var nodeCount = isCluster ? FollowerCalls.NodeCount : 1;
 
 // Our nodes have the ports of Kafka's plus 10, and each controller has the port of its broker plus 1,000.
@@ -27,6 +29,7 @@ await using var transcript = args.Length > 3 ? new StreamWriter(args[3]) : null;
 var compared = await new Comparison(kafka, own, transcript).RunAsync(
     isCluster ? FollowerCalls.Make()
     : isAccess ? AccessCalls.Make()
+    : isGroups ? AllCalls.MakeOfGroups()
     : AllCalls.Make()
 );
 Report.Print(compared, Console.Out);

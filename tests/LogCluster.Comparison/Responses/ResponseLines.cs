@@ -81,7 +81,8 @@ internal sealed class ResponseLines
             switch (value)
             {
                 case IList list:
-                    AddList(list, inner, isOrdered);
+                    // Some clients take the parts of a quota's entity by their position.
+                    AddList(list, inner, isOrdered || property.Name == "Entity");
                     break;
                 case not null when IsPart(value):
                     AddParts(value, inner, isOrdered);

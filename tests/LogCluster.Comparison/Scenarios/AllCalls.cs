@@ -1,3 +1,5 @@
+using LogCluster.Protocol;
+
 namespace LogCluster.Comparison.Scenarios;
 
 /// <summary>All calls in their order, and the properties of both brokers.</summary>
@@ -48,6 +50,20 @@ internal static class AllCalls
         StreamsGroupCalls.Add(calls);
         ShareGroupCalls.Add(calls);
         DeleteTopicsCalls.Add(calls);
+        QuotaCalls.Add(calls);
+        return calls.Calls;
+    }
+
+    /// <summary>A part of <see cref="Make"/>, after calls that let the coordinators start.</summary>
+    public static IReadOnlyList<Call> MakeOfGroups()
+    {
+        var calls = new CallList();
+        calls.Add("of a group", 4, new FindCoordinatorRequest { CoordinatorKeys = ["g"] });
+        calls.Add("of a transaction", 4, new FindCoordinatorRequest { KeyType = 1, CoordinatorKeys = ["t"] });
+        calls.Pause();
+        calls.Add("once they are loaded", 5, GroupRequests.List());
+        ConsumerGroupCalls.Add(calls);
+        StreamsGroupCalls.Add(calls);
         QuotaCalls.Add(calls);
         return calls.Calls;
     }

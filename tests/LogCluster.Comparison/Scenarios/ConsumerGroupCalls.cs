@@ -23,6 +23,12 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         new ConsumerGroupCalls(calls, "static consumers").StaticMembers();
         new ConsumerGroupCalls(calls, "matching consumers").Patterns();
         new ConsumerGroupCalls(calls, "migrating consumers").Migration();
+        new ConsumerGroupCalls(calls, "migrating instance").StaticMigration(assignor: null);
+        new ConsumerGroupCalls(calls, "migrating instance with an assignor").StaticMigration("range");
+        new ConsumerGroupCalls(calls, "listing consumers").LongPattern();
+        new ConsumerGroupCalls(calls, "waiting consumers").PendingAssignment();
+        new ConsumerGroupCalls(calls, "hasty consumers").Join("a join without a list", "a", request => request.TopicPartitions = null);
+        calls.Demand("Assignment.TopicPartitions.Count", "1");
     }
 
     private void Refused()
@@ -33,7 +39,7 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         Join("invalid: an empty rack", "a", request => request.RackId = "");
         Join("invalid: no rebalance timeout", "a", request => request.RebalanceTimeoutMs = -1);
         Join("invalid: no subscription", "a", request => request.SubscribedTopicNames = null);
-        Join("invalid: no list of partitions", "a", request => request.TopicPartitions = null);
+        Join("invalid: partitions before the join", "a", request => request.TopicPartitions = [new() { Partitions = [0] }]);
         Join("invalid: an unknown assignor", "a", request => request.ServerAssignor = "none");
         Join("invalid: a broken pattern", "a", request => request.SubscribedTopicRegex = "(");
         Beat("invalid: an epoch of -3", "a", request => request.MemberEpoch = -3);
@@ -49,6 +55,7 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         Join("the first member", "a", request => request.RackId = "r");
         Own("it confirms", "a", 0, 1, 2, 3);
         Beat("nothing new", "a");
+        calls.Demand("HeartbeatIntervalMs", "5000");
         Describe("one member");
         Join("the second member", "b");
         Describe("a new target");
@@ -181,6 +188,54 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         calls.Add("classic again", 6, GroupRequests.Describe(group));
         calls.Add("classic again", 4, peer => GroupRequests.Heartbeat(group, 2, peer.Member(group)));
         calls.Add("the classic member leads again", 9, peer => GroupRequests.Join(group, peer.Member(group), topic: Topic));
+    }
+
+    private void StaticMigration(string? assignor)
+    {
+        calls.Add("a classic instance", 9, _ => GroupRequests.Join(group, "", "i", topic: Topic), GroupRequests.Named(group));
+        calls.Add("the instance takes all", 5, peer =>
+            GroupRequests
+                .Sync(group, 1, peer.Member(group), "i", assigned: peer.Member(group))
+                .With(request => request.Assignments[0].Assignment = AllPartitions())
+        );
+        Join($"the instance changes its protocol, with the assignor '{assignor}'", "z", request =>
+            (request.InstanceId, request.ServerAssignor) = ("i", assignor)
+        );
+        Describe("the instance has the new protocol");
+        Beat("the instance pauses", "z", request => (request.InstanceId, request.MemberEpoch) = ("i", PauseEpoch));
+        calls.Add(
+            "the instance is classic again",
+            9,
+            _ => GroupRequests.Join(group, "", "i", topic: Topic),
+            (peer, response) =>
+            {
+                peer.NameMember(group, response.MemberId);
+                peer.Remembered[$"{group}/i"] = response.GenerationId;
+            }
+        );
+        calls.Add("the classic member gets its part back", 5, peer =>
+            GroupRequests.Sync(group, EpochOf(peer, "i"), peer.Member(group), "i")
+        );
+        calls.Add("no rebalance is due", 4, peer => GroupRequests.Heartbeat(group, EpochOf(peer, "i"), peer.Member(group), "i"));
+        calls.Add("classic again, without a rebalance", 6, GroupRequests.Describe(group));
+    }
+
+    private void LongPattern()
+    {
+        var names = Enumerable.Range(1, 399).Select(number => $"company.department.application.events-{number}").Append(Topic);
+        var pattern = string.Join('|', names.Select(name => $"(^{name}(-retry)?$)"));
+        Join("a pattern of 400 names", "a", request => (request.SubscribedTopicNames, request.SubscribedTopicRegex) = (null, pattern));
+        calls.Pause();
+        Beat("the 400 names are resolved", "a");
+    }
+
+    private void PendingAssignment()
+    {
+        calls.Add("rare assignments", 1, Requests.Alter(Requests.Group, group, ("consumer.assignment.interval.ms", Requests.Set, "4000")));
+        calls.Pause();
+        Join("the first assignment comes at once", "a");
+        Join("an assignment is pending", "b");
+        calls.Demand("HeartbeatIntervalMs", "1000");
     }
 
     private static byte[] AllPartitions()

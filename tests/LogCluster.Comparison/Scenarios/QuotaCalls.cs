@@ -49,6 +49,7 @@ internal static class QuotaCalls
                 "user",
                 "user=a client-id=c",
                 "user client-id",
+                "client-id=d user=d",
                 "client-id=c",
                 "ip=10.0.0.1",
                 "ip",

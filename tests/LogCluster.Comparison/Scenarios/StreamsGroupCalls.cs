@@ -26,6 +26,24 @@ internal sealed class StreamsGroupCalls(CallList calls, string group)
         new StreamsGroupCalls(calls, "refused streams").Refused();
         new StreamsGroupCalls(calls, "stateless streams").Members();
         new StreamsGroupCalls(calls, "stateful streams").Stateful();
+        new StreamsGroupCalls(calls, "hasty streams").Join("a join without lists", "a", request =>
+            (request.ActiveTasks, request.StandbyTasks, request.WarmupTasks) = (null, null, null)
+        );
+        calls.Demand("ActiveTasks.Count", "1");
+        foreach (
+            var (narrow, wide, count) in new[]
+            {
+                (0, 1, 3),
+                (1, 0, 3),
+                (2, 10, 12),
+                (11, 1, 12),
+                (11, 0, 12),
+                (11, 0, 13),
+                (10, 9, 30),
+                (25, 3, 30),
+            }
+        )
+            new StreamsGroupCalls(calls, $"writers-{narrow}-{wide}-of-{count}").TwoWriters(narrow, wide, count);
         new StreamsGroupCalls(calls, "streams without source").NotReady("a missing source", part => part.SourceTopics = ["missing"]);
         new StreamsGroupCalls(calls, "unequal streams").NotReady("unequal partitions", part =>
             (part.SourceTopics, part.CopartitionGroups) = ([Topic, Wider], [new() { SourceTopics = [0, 1] }])
@@ -93,11 +111,34 @@ internal sealed class StreamsGroupCalls(CallList calls, string group)
         Join("a member for the standby task", "b", AddStore);
         Beat("the active task stays", "a", request => Run(request, 0));
         Describe("a standby task");
+        Beat("the owner of the active task leaves", "a", request => request.MemberEpoch = -1);
+        Beat("the standby task is promoted in one step", "b");
+        Describe("a promoted task");
 
         static void AddStore(StreamsGroupHeartbeatRequest request) =>
             PartOf(request).StateChangelogTopics = [
                 new() { Name = Changelog, TopicConfigs = [new() { Key = "cleanup.policy", Value = "compact" }] },
             ];
+    }
+
+    /// <summary>Two of the subtopologies have sources of different widths, and write the topics that the others read.</summary>
+    private void TwoWriters(int narrow, int wide, int count)
+    {
+        var ids = Enumerable.Range(0, count).OrderBy(id => $"{id}", StringComparer.Ordinal).ToList();
+        var sinks = ids.Except([narrow, wide]).Select(id => $"{group}.{id}").ToList();
+        Join(group, "a", request => request.Topology!.Subtopologies = ids.ConvertAll(Subtopology));
+        calls.Pause();
+        calls.Add($"the repartition topic of {group}", 12, new MetadataRequest { Topics = [new() { Name = sinks[0] }] });
+
+        StreamsGroupHeartbeatRequest.Subtopology Subtopology(int id) =>
+            id == narrow || id == wide
+                ? new()
+                {
+                    SubtopologyId = $"{id}",
+                    SourceTopics = [id == wide ? Wider : Topic],
+                    RepartitionSinkTopics = sinks,
+                }
+                : new() { SubtopologyId = $"{id}", RepartitionSourceTopics = [new() { Name = $"{group}.{id}" }] };
     }
 
     private void NotReady(string name, Action<StreamsGroupHeartbeatRequest.Subtopology> change)
