@@ -13,7 +13,7 @@ internal static class AcceptedDifferences
     private const string OwnWords = "we word the same error differently";
     private const string NamedLimit = "our message names the broker's key for the limit, and Kafka's its value";
     private const string JoinsAgain = "a member whose group is gone must join again, which UNKNOWN_MEMBER_ID makes it do";
-    private const string ClearJoin = "we accept a join that does not list what it owns, because that can only be nothing";
+    private const string ClearJoin = "we complete a partial join, or let the member repeat it; Kafka's error stops the client";
     private const string OwnMemberId = "the id of a classic member has the same form in every type of group";
     private const string OldestAssignment = "we encode the same partitions in version 0, which every client reads";
     private const string ResetHasEpoch = "a reset raises the group epoch, which fences leaders that have the old state";

@@ -27,8 +27,7 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         new ConsumerGroupCalls(calls, "migrating instance with an assignor").StaticMigration("range");
         new ConsumerGroupCalls(calls, "listing consumers").LongPattern();
         new ConsumerGroupCalls(calls, "waiting consumers").PendingAssignment();
-        new ConsumerGroupCalls(calls, "hasty consumers").Join("a join without a list", "a", request => request.TopicPartitions = null);
-        calls.Demand("Assignment.TopicPartitions.Count", "1");
+        new ConsumerGroupCalls(calls, "hasty consumers").PartialJoins();
     }
 
     private void Refused()
@@ -218,6 +217,14 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
         );
         calls.Add("no rebalance is due", 4, peer => GroupRequests.Heartbeat(group, EpochOf(peer, "i"), peer.Member(group), "i"));
         calls.Add("classic again, without a rebalance", 6, GroupRequests.Describe(group));
+    }
+
+    private void PartialJoins()
+    {
+        Beat("a join without a list or a subscription", "a");
+        calls.Demand("ErrorCode", "UnknownMemberId");
+        Beat("a join without a list or a timeout", "a", request => request.SubscribedTopicNames = [Topic]);
+        calls.Demand("Assignment.TopicPartitions.Count", "1");
     }
 
     private void LongPattern()

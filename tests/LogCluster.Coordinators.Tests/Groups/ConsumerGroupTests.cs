@@ -293,10 +293,17 @@ public sealed class ConsumerGroupTests
     }
 
     [Fact]
-    public void A_join_may_leave_out_its_partitions_but_may_not_claim_any()
+    public void A_join_needs_only_its_subscription_but_may_not_claim_partitions()
     {
         var member = new TestConsumer(_groups, "a", "t");
-        Assert.Equal(ErrorCode.None, member.Heartbeat(change: request => request.TopicPartitions = null));
+        Assert.Equal(
+            ErrorCode.UnknownMemberId,
+            member.Heartbeat(change: request => (request.TopicPartitions, request.SubscribedTopicNames) = (null, null))
+        );
+        Assert.Equal(
+            ErrorCode.None,
+            member.Heartbeat(change: request => (request.TopicPartitions, request.RebalanceTimeoutMs) = (null, -1))
+        );
         Assert.Equal(4, member.Owned.Count);
         Assert.Equal(ErrorCode.InvalidRequest, member.Heartbeat(epoch: 0));
     }

@@ -14,6 +14,9 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
     /// <summary>The first version in which a client chooses its own member id (KIP-1082).</summary>
     private const short OwnMemberIdVersion = 1;
 
+    /// <summary>The default of <c>max.poll.interval.ms</c>, which clients send as their rebalance timeout.</summary>
+    private const int UsualRebalanceTimeoutMs = 300_000;
+
     private const sbyte ClassicMemberType = 0;
     private const sbyte ConsumerMemberType = 1;
 
@@ -28,10 +31,9 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
     {
         if (version < OwnMemberIdVersion && request is { MemberId: "", MemberEpoch: ModernMember.JoinEpoch })
             request.MemberId = coordinator.UniqueId();
-        // A member that joins owns nothing. librdkafka may leave out the list when it subscribes right after it has unsubscribed.
-        if (request.MemberEpoch == ModernMember.JoinEpoch)
-            request.TopicPartitions ??= [];
-        if (Validate(request) is { } fault)
+        var fault = request is { MemberEpoch: ModernMember.JoinEpoch, TopicPartitions: null } ? CompleteJoin(request) : null;
+        fault ??= Validate(request);
+        if (fault is not null)
             return Task.FromResult(ConsumerHeartbeats.Rejected(fault));
         var heartbeat = new ConsumerHeartbeat(request, client, mayDescribe);
         return coordinator.RunAsync(
@@ -62,6 +64,20 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
             ErrorCode = fault.Code,
             ErrorMessage = fault.Message,
         };
+
+    /// <summary>
+    /// When librdkafka subscribes right after it has unsubscribed, it may join with only the fields that have changed. INVALID_REQUEST
+    /// would stop it for good. With a subscription the meaning is clear. Without one, the returned error makes it join again in full.
+    /// </summary>
+    private static Fault? CompleteJoin(ConsumerGroupHeartbeatRequest request)
+    {
+        if (request is { MemberId: not "", SubscribedTopicNames: null, SubscribedTopicRegex: null })
+            return new(ErrorCode.UnknownMemberId, "The member has no subscription. It must join again with all its fields.");
+        request.TopicPartitions = [];
+        if (request.RebalanceTimeoutMs == -1)
+            request.RebalanceTimeoutMs = UsualRebalanceTimeoutMs;
+        return null;
+    }
 
     private Fault? Validate(ConsumerGroupHeartbeatRequest request)
     {
