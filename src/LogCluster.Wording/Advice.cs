@@ -67,7 +67,7 @@ public static class Advice
         {
             OfflineKind.Groups => $"the groups in {named} are offline",
             OfflineKind.Transactions => $"the transactions in {named} are offline",
-            OfflineKind.QueueState => $"a part of the state of share group {named} is offline",
+            OfflineKind.Queue => $"a part of the state of share group {named} is offline",
             _ => $"the notes on redrives of {named} are offline, so all its dead letters count as open",
         };
     }

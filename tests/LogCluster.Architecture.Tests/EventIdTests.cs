@@ -45,6 +45,7 @@ public sealed partial class EventIdTests
         "Logger",
         "Missing",
         "Names",
+        "LastOffset",
         "NewLevel",
         "Node",
         "Offset",

@@ -277,7 +277,7 @@ internal sealed class Crowd(int port)
         return (await client.CallAsync(end, 5)).ErrorCode;
     }
 
-    /// <summary>A quarter of the messages is due within seconds, and the others are scattered over the next days. A few are half messages.</summary>
+    /// <summary>A quarter of the messages is due within seconds, the others over the next days. A few are half messages.</summary>
     private static RecordHeader[] DelayHeaders()
     {
         var kind = Random.Shared.Next(100);

@@ -33,8 +33,8 @@ internal static class MemorySuite
         var crowd = new Crowd(Port);
         await crowd.CreateAsync();
         Console.WriteLine(
-            "| phase | resident MiB (peak) | CPU | read, written MB/s | collector stops | a quiet producer: 99 %, longest | budgets used up |"
-                + "\n|---|---|---|---|---|---|---|"
+            "| phase | resident MiB (peak) | CPU | read, written MB/s | collector stops | a quiet producer: 99 %, longest "
+                + "| budgets used up |\n|---|---|---|---|---|---|---|"
         );
         using var leave = new CancellationTokenSource();
         var busy = crowd.RunAsync(leave.Token);

@@ -26,7 +26,7 @@ public sealed record GroupReadFromReplica(string Group, NodeId Replica, NoCoordi
 /// <summary>Something that a partition of an internal topic stores, while that partition has no leader.</summary>
 public sealed record OfflineState(OfflineKind Kind, string Name);
 
-/// <summary>What is offline, and so what the name of an <see cref="OfflineState"/> means.</summary>
+/// <summary>The kind of an <see cref="OfflineState"/>, which gives its name a meaning.</summary>
 public enum OfflineKind
 {
     /// <summary>All groups of the named partition.</summary>
@@ -36,7 +36,7 @@ public enum OfflineKind
     Transactions,
 
     /// <summary>The positions of the named share group in some of its partitions.</summary>
-    QueueState,
+    Queue,
 
     /// <summary>Which dead letters of the named topic were sent back.</summary>
     Redrives,

@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Groups;
 internal sealed class QueueClient(Cluster cluster)
 {
     /// <summary>Returns the start offsets of a share group; none for another type, or on a cluster without share groups.</summary>
-    /// <param name="isForDisplay">Does not wait for states that are offline: those are <see cref="GroupOffset.Unknown"/>, and a gap.</param>
+    /// <param name="isForDisplay">Does not wait for offline states: those are <see cref="GroupOffset.Unknown"/>, and a gap.</param>
     public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group, bool isForDisplay = false)
     {
         var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
@@ -41,7 +41,7 @@ internal sealed class QueueClient(Cluster cluster)
             if (!isForDisplay)
                 return ErrorCode.CoordinatorNotAvailable;
             offline.ForEach(id => offsets[id] = GroupOffset.Unknown);
-            cluster.Gaps.AddOffline(new(OfflineKind.QueueState, group));
+            cluster.Gaps.AddOffline(new(OfflineKind.Queue, group));
             return ErrorCode.None;
         });
         if (error is not (ErrorCode.UnsupportedVersion or ErrorCode.GroupIdNotFound))

@@ -30,7 +30,7 @@ public abstract record PlanWarning
     /// <summary>So many groups could not be described, and may lose offsets too.</summary>
     public sealed record GroupsUnchecked(int Count) : PlanWarning;
 
-    /// <summary>This partition of <c>__consumer_offsets</c> has no leader, so nobody knows its groups.</summary>
+    /// <summary>This partition of <c>__consumer_offsets</c> has no leader, so its groups are unknown.</summary>
     public sealed record GroupsOffline(string Partition) : PlanWarning;
 
     public sealed record ExchangeAffected(string Exchange) : PlanWarning;

@@ -3,7 +3,7 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Node.Groups;
 
 /// <summary>
-/// Chooses the groups that a round samples. A node may have thousands of groups that nobody uses any more. These take turns, so that each
+/// Chooses the groups that a round samples. A node may have thousands of abandoned groups. These take turns, so that each
 /// is sampled once in a diagnosis window. All others are sampled in every round. Belongs to the monitor's loop.
 /// </summary>
 internal sealed class SamplingTurns

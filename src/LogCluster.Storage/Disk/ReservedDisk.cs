@@ -37,7 +37,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
         reservedBytes >= 0 ? reservedBytes : Math.Min(Inner.GetTotalBytes(directory) / 20, DefaultBytesMax);
 
     /// <summary>Null for a file that may use the whole reserve.</summary>
-    private static (string LogDirectory, bool IsOfClients)? UseOf(string path)
+    private static (string Root, bool IsOfClients)? UseOf(string path)
     {
         var directory = Path.GetDirectoryName(path)!;
         var name = Path.GetFileName(path);

@@ -3,7 +3,7 @@ namespace LogCluster.Storage;
 /// <summary>Remembers what a log has removed until the node reports it, and the last removal after that. Thread-safe.</summary>
 public sealed class RemovalNotes
 {
-    /// <summary>At most one for each cause, so it stays small in a log that nobody reports on.</summary>
+    /// <summary>At most one for each cause, so it stays small in a log whose removals are never taken.</summary>
     private readonly List<RecordRemoval> _unreported = [];
 
     /// <summary>The last removal that was taken; null if there was none since the log was opened.</summary>
