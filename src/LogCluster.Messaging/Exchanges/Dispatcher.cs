@@ -103,11 +103,11 @@ internal sealed class Dispatcher
     }
 
     /// <summary>Moves on some of the messages whose time has come.</summary>
-    public void FireDue(long horizonMs)
+    public void FireDue(long horizonMs, int countMax)
     {
         if (State.Abandoned > 0 && Settings.DeadLetterTopic is not null)
-            _schedule.TakeAbandoned(_exchange.RoutedBytesPerTurn).ForEach(CheckBack);
-        foreach (var message in _schedule.TakeDue(horizonMs, _exchange.RoutedBytesPerTurn))
+            _schedule.TakeAbandoned(_exchange.StepBytes).ForEach(CheckBack);
+        foreach (var message in _schedule.TakeDue(horizonMs, countMax, _exchange.StepBytes))
         {
             if (message.State() != MessageState.Deliverable)
                 CheckBack(message);
@@ -154,7 +154,7 @@ internal sealed class Dispatcher
         }
 
         var untried = _unroutable.Through(new(State.RerouteBelowSerial - 1, 0));
-        if (StoreEntry.Split(untried, _exchange.RoutedBytesPerTurn).FirstOrDefault() is not { } some)
+        if (StoreEntry.Split(untried, _exchange.StepBytes).FirstOrDefault() is not { } some)
             return false;
         _unroutable.TrimThrough(some[^1].Key);
         State.Unroutable -= some.Count;

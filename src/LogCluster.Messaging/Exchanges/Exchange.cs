@@ -57,6 +57,9 @@ internal sealed class Exchange
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
 
+    /// <summary>The last turn has left messages that were due.</summary>
+    private bool _isBehind;
+
     /// <param name="wake">Asks for another turn. Thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
@@ -114,7 +117,10 @@ internal sealed class Exchange
         if (hasSpace && !_dispatcher.Reroute())
         {
             _context.MustCommit |= ReadSome();
-            _dispatcher.FireDue(_context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs));
+            var horizonMs = _context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
+            // It also keeps up with its producers, however fast they are.
+            _dispatcher.FireDue(horizonMs, int.CreateSaturating(_services.Pace.MessagesPerTurn + State.Position - position));
+            _services.Pace.Note(ref _isBehind, _schedule.NextMs <= horizonMs);
         }
 
         // A backlog waits in its source, not in the outboxes.
@@ -152,6 +158,7 @@ internal sealed class Exchange
     {
         _steps.Close();
         _memory.Set(0);
+        _services.Pace.Note(ref _isBehind, isBehind: false);
         _outboxes.Shipments.Set(0);
     }
 

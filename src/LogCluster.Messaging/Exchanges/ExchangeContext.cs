@@ -60,12 +60,6 @@ internal sealed class ExchangeContext(
     /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
     public int StepBytes => (int)Math.Min(TurnBytes, Math.Max(StepBytesMin, memory.FreeBytes / 16));
 
-    /// <summary>
-    /// Limits the due messages that one turn routes. They stay in memory until they have arrived, and each collection meanwhile stops the
-    /// whole node to move them. So a burst goes in small steps.
-    /// </summary>
-    public int RoutedBytesPerTurn => StepBytes / 8;
-
     public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
 
     public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
@@ -88,6 +82,8 @@ public sealed record ExchangeServices(
     /// <summary>The decoded pages and indexes of all stores.</summary>
     public BudgetedCache<(BlobLog, long), object> Cache { get; } =
         new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
+
+    public BurstPace Pace { get; } = new();
 
     /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
     public ExchangeMetrics? Metrics { get; set; }

@@ -67,9 +67,9 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     }
 
     /// <summary>Removes and returns the first messages whose time has come: about so many bytes, or one message.</summary>
-    public List<ExchangeMessage> TakeDue(long wallClockMs, int bytesMax)
+    public List<ExchangeMessage> TakeDue(long wallClockMs, int countMax, int bytesMax)
     {
-        var due = StoreEntry.Split(_byTime.Through(new(wallClockMs, long.MaxValue)), bytesMax).FirstOrDefault([]);
+        var due = StoreEntry.Split(_byTime.Through(new(wallClockMs, long.MaxValue)).Take(countMax), bytesMax).FirstOrDefault([]);
         if (due.Count > 0)
             _byTime.TrimThrough(due[^1].Key);
         var messages = due.Where(entry => entry.Value is not null).Select(entry => ExchangeMessages.Decode(entry.Value)).ToList();

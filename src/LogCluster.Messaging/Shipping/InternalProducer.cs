@@ -49,15 +49,17 @@ public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, No
         if (Image.FindTopic(topicId) is not { } topic)
             return ErrorCode.UnknownTopicId;
         var writes = _writes ?? throw NotOpen();
-        var routed = new RoutedBatch(topic, batch.Partition, Encode(batch), attempt.IsAbandoned, attempt.IsRetry);
+        // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
+        using var builder = BuilderOf(batch);
+        var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
         return await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
     }
 
     private static InvalidOperationException NotOpen() => new("The node has no services for records yet.");
 
-    private byte[] Encode(OutgoingBatch batch)
+    private RecordBatchBuilder BuilderOf(OutgoingBatch batch)
     {
-        using var builder = new RecordBatchBuilder
+        var builder = new RecordBatchBuilder
         {
             ProducerId = batch.ProducerId,
             ProducerEpoch = 0,
@@ -67,7 +69,7 @@ public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, No
         var wallClockMs = runtime.WallClockMs;
         foreach (var record in batch.Records)
             builder.Append(record.TimestampMs ?? wallClockMs, record.Key, record.Value, record.Headers);
-        return builder.Build().ToArray();
+        return builder;
     }
 }
 

@@ -56,7 +56,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 
     private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
     {
-        var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, batch.Bytes);
+        var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes));
         var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length);
         await local.AppendPaidAsync(sender, call);
         await local.AcknowledgeAsync(call, TimeoutMs);
@@ -69,7 +69,10 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         {
             Acks = AllAcks,
             TimeoutMs = TimeoutMs,
-            TopicData = [new() { TopicId = batch.Topic.Id, PartitionData = [new() { Index = batch.Partition, Records = batch.Bytes }] }],
+            TopicData =
+            [
+                new() { TopicId = batch.Topic.Id, PartitionData = [new() { Index = batch.Partition, Records = new(batch.Bytes) }] },
+            ],
             OnBehalfOf = $"{sender?.Caller}",
         };
         using var response = await router.SendAsync(leader, request, ProduceVersion);
@@ -80,4 +83,4 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 /// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
 /// <param name="IsAbandoned">True when the caller has ended. It then leaves its wait for the quota, and is not sent.</param>
 /// <param name="IsRetry">An earlier attempt has paid for it, so a partition that is offline does not use up the quota.</param>
-public sealed record RoutedBatch(TopicImage Topic, int Partition, byte[] Bytes, Func<bool> IsAbandoned, bool IsRetry = false);
+public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> Bytes, Func<bool> IsAbandoned, bool IsRetry = false);

@@ -48,7 +48,7 @@ public sealed class DispatcherTests
             log.Time.Advance(TimeSpan.FromMilliseconds(random.Next(15)));
             model.Fire(exchange.WallClockMs);
             while (schedule.NextMs <= exchange.WallClockMs)
-                dispatcher.FireDue(exchange.WallClockMs);
+                dispatcher.FireDue(exchange.WallClockMs, countMax: 3);
             Commit();
             if (random.Next(20) == 0)
                 (exchange, schedule, dispatcher) = Load(log, rules, outboxes);

@@ -51,6 +51,17 @@ public sealed class ExchangeCostTests : IDisposable
     }
 
     [Fact]
+    public void A_burst_leaves_in_small_steps()
+    {
+        Create("x", "t", ("exchange.delay.ms", "5000"));
+        _node.Produce("x", Enumerable.Repeat(new TextRecord("k", "v"), 20_000));
+        _node.Wait(6);
+        Assert.Equal(20_000, _node.OffsetOf("t", -1));
+        // The histogram has one measurement for each shipment.
+        Assert.InRange(_node.Meters.Read("logcluster.exchange.lateness", "x"), 20, 200);
+    }
+
+    [Fact]
     public void Abandoned_messages_are_not_written_again_and_still_find_a_commit_or_a_dead_letter_topic()
     {
         _node.Create("checks");
