@@ -56,7 +56,7 @@ public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitB
         }
     }
 
-    /// <summary>Removes the values that nobody has used for so long.</summary>
+    /// <summary>Removes the values that were not used for so long.</summary>
     public void RemoveIdle(TimeSpan idleTime)
     {
         lock (_lock)

@@ -11,6 +11,9 @@ public sealed class BurstPace
     /// <summary>Fewer would not be worth the commit of a turn.</summary>
     private const int MessagesMin = 16;
 
+    /// <summary>A slow target holds up a step for no longer.</summary>
+    public static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(3);
+
     private int _behindCount;
 
     private static int BurstMessages => Knob.Of(256, min: MessagesMin);

@@ -60,6 +60,9 @@ internal sealed class Exchange
     /// <summary>The last turn has left messages that were due.</summary>
     private bool _isBehind;
 
+    /// <summary>When due messages last left the schedule, on the monotonic clock.</summary>
+    private long _firedAt;
+
     /// <param name="wake">Asks for another turn. Thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
@@ -118,9 +121,7 @@ internal sealed class Exchange
         {
             _context.MustCommit |= ReadSome();
             var horizonMs = _context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
-            // It also keeps up with its producers, however fast they are.
-            _dispatcher.FireDue(horizonMs, int.CreateSaturating(_services.Pace.MessagesPerTurn + State.Position - position));
-            _services.Pace.Note(ref _isBehind, _schedule.NextMs <= horizonMs);
+            FireDue(horizonMs, readCount: State.Position - position);
         }
 
         // A backlog waits in its source, not in the outboxes.
@@ -139,9 +140,22 @@ internal sealed class Exchange
         return mustCommit || hasStepped || State.Position > position;
     }
 
+    /// <summary>The next step of a burst waits a moment for the shipments of the last one. But it keeps up with producers.</summary>
+    private void FireDue(long horizonMs, long readCount)
+    {
+        var awaitsShippers = _isBehind && readCount == 0 && State.Outboxes.Count > 0 && _steps.IsEmpty;
+        if (awaitsShippers && _services.Time.GetElapsedTime(_firedAt) < BurstPace.PauseMax)
+            return;
+        _dispatcher.FireDue(horizonMs, int.CreateSaturating(_services.Pace.MessagesPerTurn + readCount));
+        _firedAt = _services.Time.GetTimestamp();
+        _services.Pace.Note(ref _isBehind, _schedule.NextMs <= horizonMs);
+    }
+
     private void Commit()
     {
-        Retention.FollowRoll();
+        // Only work for messages counts, or the copies themselves could roll segments without end.
+        if (_context.MustCommit)
+            Retention.FollowRoll();
         _outboxes.Busy.ForEach(outbox => outbox.NoteOwner());
         State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
         // A wrong state must not be stored: the next load then begins at the last sound one.

@@ -25,7 +25,7 @@ internal sealed class ExchangeContext(
     TimeProvider time
 )
 {
-    private const int StepBytesMin = 16 << 10;
+    private static int StepBytesMin => Knob.Of(16 << 10, min: 256);
 
     /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
     public static int TurnBytes => Knob.Of(512 << 10, min: 256);

@@ -21,6 +21,8 @@ internal sealed class TurnSteps(TimeProvider time, Action wake)
 
     public bool IsClosed => _committed.IsClosed;
 
+    public bool IsEmpty => Volatile.Read(ref _postedCount) == _runCount;
+
     /// <summary>Lets work run beside the turns. If it fails, so does the next turn.</summary>
     public void Watch(Task work) => work.OnFailure(failure => Post(() => ExceptionDispatchInfo.Throw(failure)));
 

@@ -46,7 +46,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             : (record, "needs a larger max.message.bytes");
     }
 
-    /// <summary>Has the batch that begins with this record compressed, unless the topic does that, or the record could outgrow it.</summary>
+    /// <summary>Sets the codec of a record's batch, unless the topic has its own, or the record could outgrow the batch.</summary>
     public OutgoingRecord Compress(OutgoingRecord record, CompressionCodec codec) =>
         Settings.Validation.Codec is null && record.SizeBytesMax <= BatchBytesMax / 2 && CodecSupport.FindProblem(codec) is null
             ? record with

@@ -80,7 +80,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         return blob;
     }
 
-    /// <summary>Drops a page that nobody will read again. In the cache it would survive collections, and so prolong their pauses.</summary>
+    /// <summary>Drops a page that is not needed again. In the cache it would survive collections, and so prolong their pauses.</summary>
     public void Evict(long address) => cache.Remove((this, address));
 
     /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>

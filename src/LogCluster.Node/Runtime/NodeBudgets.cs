@@ -15,7 +15,7 @@ namespace LogCluster.Node.Runtime;
 /// </param>
 /// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
 /// <param name="Queues">For loaded queues, their open records and their unpacked batches. When it runs low, they read less ahead.</param>
-/// <param name="Exchanges">For loaded exchanges, their recent changes and their shipments. When it runs low, they take smaller steps.</param>
+/// <param name="Exchanges">For loaded exchanges, their changes and shipments. When it runs low, they take smaller steps.</param>
 public sealed record NodeBudgets(
     MemoryBudget ClientRequests,
     MemoryBudget ClientResponses,
