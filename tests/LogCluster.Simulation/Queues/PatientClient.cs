@@ -96,9 +96,10 @@ internal abstract class PatientClient(ClusterWorkload workload, string name) : C
                     response =>
                     {
                         var data = FetchedData.Of(response);
-                        var read = TextRecord.Read(data.Bytes, id.Partition);
-                        records.AddRange(read);
-                        wanted.FetchOffset = read is [.., var last] ? last.Offset + 1 : wanted.FetchOffset;
+                        records.AddRange(TextRecord.Read(data.Bytes, id.Partition));
+                        // Compaction may leave batches without records.
+                        foreach (var batch in new RecordBatchEnumerator(data.Bytes))
+                            wanted.FetchOffset = batch.Header.NextOffset;
                         end = data.HighWatermark;
                         return data.ErrorCode;
                     }
