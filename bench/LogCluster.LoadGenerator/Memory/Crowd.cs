@@ -42,6 +42,7 @@ internal sealed class Crowd(int port)
             admin,
             [
                 Topic(QuietTopic),
+                Topic("checks"),
                 Topic("dlq.jobs", "errors.deadletterqueue.group.enable=true"),
                 Topic("bulk", "retention.bytes=200000000", "segment.bytes=100000000"),
             ]
@@ -58,7 +59,10 @@ internal sealed class Crowd(int port)
                     $"exchange-{n}",
                     "exchange.type=fanout",
                     $"exchange.bindings=jobs-{n},jobs-{n + Exchanges}",
-                    "exchange.deduplication.window.ms=600000"
+                    "exchange.deduplication.window.ms=600000",
+                    "exchange.check.topic=checks",
+                    "exchange.check.interval.ms=20000",
+                    "exchange.check.attempts=2"
                 )
             )
         );
@@ -99,15 +103,15 @@ internal sealed class Crowd(int port)
     public Task RunAsync(CancellationToken leave)
     {
         return Task.WhenAll(
-            RepeatAsync("batches of 100 jobs", Queues, everySeconds: 10, 50, (client, n, _) =>
+            RepeatAsync("batches of 100 jobs", Queues, everySeconds: 20, 50, (client, n, _) =>
                 client.ProduceAsync($"jobs-{n}", new(), 100)
             ),
-            RepeatAsync("polls of workers", Queues, everySeconds: 10, 1_000, WorkAsync),
-            RepeatAsync("batches of 20 delayed messages", Exchanges, everySeconds: 10, 50, (client, n, _) =>
+            RepeatAsync("polls of workers", Queues, everySeconds: 20, 1_000, WorkAsync),
+            RepeatAsync("batches of 20 delayed messages", Exchanges, everySeconds: 20, 50, (client, n, _) =>
                 client.ProduceAsync($"exchange-{n}", new(), 20, headers: DelayHeaders)
             ),
             RepeatAsync("commits", Groups, everySeconds: 30, 500, CommitAsync),
-            RepeatAsync("heartbeats", Members, everySeconds: 10, 200, HeartbeatAsync),
+            RepeatAsync("heartbeats", Members, everySeconds: 20, 200, HeartbeatAsync),
             RepeatAsync("durable idempotent records", Producers, everySeconds: 100, 50, (client, n, round) => client.ProduceAsync(
                     $"table-{n % Tables}",
                     new()

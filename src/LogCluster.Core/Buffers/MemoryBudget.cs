@@ -31,7 +31,7 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <summary>The bytes that callers wait for, at least 1 for each of them. So it is 0 unless the budget is exhausted.</summary>
     public long AwaitedBytes => Volatile.Read(ref _awaitedBytes);
 
-    /// <summary>How often a caller had to wait, or was refused. It grows only while the budget is used up.</summary>
+    /// <summary>How often a caller had to wait, was refused, or has charged bytes of the last eighth.</summary>
     public long ShortageCount => Volatile.Read(ref _shortageCount);
 
     /// <summary>
@@ -67,7 +67,12 @@ public sealed class MemoryBudget(string name, long limitBytes)
     public MemoryBudget? TryAcquireOrSpare(long bytes) => TryAcquire(bytes) ? this : Spare?.TryAcquireOrSpare(bytes);
 
     /// <summary>Counts bytes that are in use already, even beyond the limit. Their owner adapts to <see cref="FreeBytes"/>.</summary>
-    public void Charge(long bytes) => Interlocked.Add(ref _usedBytes, bytes);
+    public void Charge(long bytes)
+    {
+        // Such owners take less and less as the budget fills, so they may never reach its limit.
+        if (Interlocked.Add(ref _usedBytes, bytes) > LimitBytes - (LimitBytes / 8))
+            Interlocked.Increment(ref _shortageCount);
+    }
 
     private async ValueTask WaitAsync(Waiter waiter, CancellationToken cancellation)
     {

@@ -7,10 +7,17 @@ public sealed class BoundedLabel(string name, int valuesMax)
 {
     private readonly ConcurrentDictionary<string, bool> _known = new(StringComparer.Ordinal);
 
+    /// <summary>To count the values takes every lock of the dictionary, which is too slow for each of thousands of others.</summary>
+    private volatile bool _isFull = valuesMax == 0;
+
     public KeyValuePair<string, object?> Of(string value)
     {
-        if (!_known.ContainsKey(value) && _known.Count < valuesMax)
+        if (!_isFull && !_known.ContainsKey(value))
+        {
             _known[value] = true;
+            _isFull = _known.Count >= valuesMax;
+        }
+
         return new(name, _known.ContainsKey(value) ? value : "(other)");
     }
 }
