@@ -19,7 +19,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
 
     private readonly GroupMembership _member = new(admin, RedriveLedger.GroupOf(query.Topic), [query.Topic], SessionTimeoutMs);
     private readonly DeadLetterSender _sender = new(admin.Cluster);
-    private readonly HashSet<string?> _arrived = new(StringComparer.Ordinal);
+    private readonly ArrivedLetters _arrived = new();
 
     private TrustedOrigins? _trusted;
     private RefusedLetter? _firstRefused;
@@ -93,7 +93,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         foreach (var origin in origins.OfType<string>())
         {
             _trusted ??= await TrustedOrigins.FindAsync(admin, query);
-            _trusted.Require(origin);
+            _trusted.Require(origin, target ?? origin);
         }
     }
 
@@ -110,7 +110,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         var since = new OffsetPosition.Since(run.SendingSinceMs!.Value - DeadLetterClient.ClockSlackMs);
         var fetcher = await admin.Records.OpenAsync([.. partitions], since, isCommittedOnly: false);
         await foreach (var record in fetcher.ReadAsync(cancellation))
-            _arrived.Add(record.HeaderText(QueueHeaders.RedriveOf));
+            _arrived.Add(record);
     }
 
     private async Task SendAllAsync(TopicPartition partition, RedriveLedger ledger, Action<long> onSent, CancellationToken cancellation)
@@ -133,10 +133,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                     $"Sent {_sentCount} records. The redriven letters of {partition} are too scattered to remember more. "
                         + $"Redrive all of them to a target that takes them, or trim the topic.{Refusals}"
                 );
-            var letters = await new DeadLetterClient(admin).RestoreAsync(
-                [.. chunk.Where(letter => !_arrived.Contains(letter.Record.Address))],
-                cancellation
-            );
+            var letters = await new DeadLetterClient(admin).RestoreAsync(chunk, cancellation);
+            letters.RemoveAll(_arrived.Contains);
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
             // A pointer makes the redrive read its origin, whatever the target is.
             await RequireTrustAsync(letters.Where(letter => target is null || letter.IsRestored).Select(letter => letter.Topic));

@@ -26,9 +26,11 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
     }
 
     /// <summary>Throws <see cref="AdminException"/> for an origin that only a header names.</summary>
-    public void Require(string origin)
+    /// <param name="target">Where its records go. WRITE is enough to bind a topic, so an exchange confirms no copy out of it.</param>
+    public void Require(string origin, string target)
     {
-        if (confirmed?.Contains(origin) == false && !IsNamedAfter(origin))
+        var isConfirmed = confirmed is null || (target == origin && confirmed.Contains(origin));
+        if (!isConfirmed && !IsNamedAfter(origin))
             throw new AdminException(
                 $"Records of {deadLetterTopic} name {Excerpt.Of(origin)} as their origin, but their producer may have forged that.",
                 AdminFault.OriginUnconfirmed

@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Store;
 using LogCluster.Protocol;
-using LogCluster.Storage.Compaction;
 
 namespace LogCluster.Messaging.Exchanges;
 

@@ -70,6 +70,8 @@ public sealed class OwnersTests
         await logctl.LinesAsync($"produce dead {Forged} --header __dlq.errors.partition=0 --header __dlq.errors.offset=0", "secret");
         (await logctl.RunAsync("deadletters redrive dead --execute")).Failed(1, "may have forged");
         (await logctl.RunAsync("deadletters redrive dead --target orders --execute")).Failed(1, "may have forged");
+        await logctl.LinesAsync("exchanges bind in payments");
+        (await logctl.RunAsync("deadletters redrive dead --target orders --execute")).Failed(1, "may have forged");
         Assert.Single(await logctl.LinesAsync("consume payments"));
         await logctl.LinesAsync("deadletters redrive dead --origin payments --execute");
         Assert.Equal(["secret", "secret"], await logctl.LinesAsync("consume payments"));

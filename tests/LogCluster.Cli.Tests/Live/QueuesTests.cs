@@ -110,7 +110,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
     }
 
     [Fact]
-    public async Task A_redrive_finds_the_records_that_arrived_unnoted()
+    public async Task A_redrive_finds_the_records_that_arrived_unnoted_and_ignores_forged_ones()
     {
         var (origin, dead) = (await live.NewTopicAsync(), await live.NewTopicAsync());
         await Logctl.LinesAsync($"produce {dead} --header x-source-topic={origin}", "first");
@@ -124,8 +124,10 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
             Assert.Single(await Logctl.ColumnsAsync($"offsets describe redrive.{dead}", "metadata")).Split("SendingSinceMs").Length - 1
         );
         Assert.Equal(["first"], await Logctl.LinesAsync($"consume {origin}"));
+        await Logctl.LinesAsync($"produce {origin} --header x-redrive-of={dead}:0:1", "forged");
+        await Logctl.LinesAsync($"produce {origin} --header forged=yes --header x-redrive-of={dead}:0:1", "second");
         await Logctl.LinesAsync($"deadletters redrive {dead} --target {origin} --execute");
-        Assert.Equal(["first", "second"], await Logctl.LinesAsync($"consume {origin}"));
+        Assert.Equal(["first", "forged", "second", "second"], await Logctl.LinesAsync($"consume {origin}"));
     }
 
     [Fact]

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 
-namespace LogCluster.Storage.Compaction;
+namespace LogCluster.Core;
 
 /// <summary>
 /// SipHash-2-4 with 128 bits. Compaction keeps one record for each hash, so two keys with the same hash would cost a record. With a secret

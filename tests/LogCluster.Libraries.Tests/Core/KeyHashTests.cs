@@ -1,6 +1,4 @@
-using LogCluster.Storage.Compaction;
-
-namespace LogCluster.Storage.Tests.Compaction;
+namespace LogCluster.Core.Tests;
 
 public sealed class KeyHashTests
 {
