@@ -28,6 +28,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>The dead letters of the current shipment.</summary>
     private List<QueueNotes.DeadLetter> _letters = [];
 
+    /// <summary>Whether they are copies. Only a plan checks the owner's right to read, so a later setting must not change that.</summary>
+    private bool _wantsCopies;
+
     /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
     private (long Offset, OutgoingRecord Record)? _refused;
 
@@ -75,6 +78,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         if (queue.InFlight is not { } stored)
             return null;
         _letters = stored.DeadLetters;
+        _wantsCopies = stored.Copies < 0 ? _settings.CopiesRecords : stored.Copies > 0;
         var name = services.Image.FindTopic(stored.TopicId)?.Name;
         // The stored letters keep their losses, because the first attempt may have arrived.
         var records = Compose(_letters, FindTarget(name ?? ""), isRepeat: true).Select(letter => letter.Record);
@@ -106,6 +110,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             Archive(returning, haveDeadLetters: false);
             return null;
         }
+        _wantsCopies = _settings.CopiesRecords;
         var records = new List<OutgoingRecord>();
         var affordable = Math.Min(ShipmentBytesMax, services.Runtime.Budgets.Queues.FreeBytes / 16);
         var room = Math.Min(Math.Min(target!.BatchBytesMax, affordable), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
@@ -132,6 +137,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
                     ProducerId = batch.ProducerId,
                     Sequence = batch.Sequence,
                     DeadLetters = _letters,
+                    Copies = (sbyte)(_wantsCopies ? 1 : 0),
                 }
                 : null
         );
@@ -245,22 +251,21 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         bool isRepeat
     )
     {
-        var wantsCopies = _settings.CopiesRecords;
         var tooLarge = new HashSet<long>();
         var hasTrails = ReadsDeadLetters;
-        var originals = wantsCopies || hasTrails ? Read(letters, tooLarge) : new OutgoingRecord?[letters.Count];
+        var originals = _wantsCopies || hasTrails ? Read(letters, tooLarge) : new OutgoingRecord?[letters.Count];
         foreach (var (letter, original) in letters.Zip(originals))
         {
-            var copy = wantsCopies ? original : null;
+            var copy = _wantsCopies ? original : null;
             var trail = DeadLetterTrail.After(hasTrails ? original : null);
             var (record, refusal) = Compose(letter, trail, letter.BodyLoss == NoLoss ? copy : null, target);
             var isRefused =
                 refusal is not null || (_refused is { } last && last.Offset == letter.Offset && last.Record.IsFittedLike(record));
-            if (wantsCopies && tooLarge.Contains(letter.Offset))
+            if (_wantsCopies && tooLarge.Contains(letter.Offset))
                 yield return (record, LossReason.CopyRefused);
-            else if (wantsCopies && copy is null)
+            else if (_wantsCopies && copy is null)
                 yield return (record, letter.Offset < queue.Source.Log.LogStartOffset ? LossReason.Retention : LossReason.Compaction);
-            else if (wantsCopies && isRefused && !isRepeat)
+            else if (_wantsCopies && isRefused && !isRepeat)
                 yield return (Compose(letter, trail, copy: null, target).Record, LossReason.CopyRefused);
             else
                 yield return (record, null);

@@ -34,7 +34,8 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
             if (known?.ImageOffset != image.NextOffset)
             {
                 // Most changes of the metadata concern other groups, and a comparison is cheaper than parsing.
-                (object, object, object) inputs = (image.ConfigsOf(new(ConfigResource.GroupType, id)), image.Features, services.Config);
+                var group = new ConfigResource(ConfigResource.GroupType, id);
+                (object, object, object, object) inputs = (image.ConfigsOf(group), image.Owners.Of(group), image.Features, services.Config);
                 var settings = known is not null && inputs == known.Inputs ? known.Settings : QueueSettings.Of(id, services.Config, image);
                 _known = known = new(image.NextOffset, inputs, settings);
             }
@@ -77,7 +78,11 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
     )]
     private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
 
-    private sealed record KnownSettings(long ImageOffset, (object Group, object Features, object Node) Inputs, QueueSettings Settings);
+    private sealed record KnownSettings(
+        long ImageOffset,
+        (object Group, object Owners, object Features, object Node) Inputs,
+        QueueSettings Settings
+    );
 }
 
 /// <summary>The parts of a node that its queues use. Thread-safe.</summary>

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
@@ -81,6 +82,12 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes."
             );
         var old = image.ConfigsOf(resource);
+        // The caller takes the dead letters over, or it could read with the rights of their owner.
+        if (
+            resource.Type == ConfigResource.GroupType
+            && StandingWork.StartsCopyingExpired(new(node, old), new(node, values.ToImmutableSortedDictionary(StringComparer.Ordinal)))
+        )
+            named = named.Append((StandingWork.DeadLetterKey, values.GetValueOrDefault(StandingWork.DeadLetterKey)));
         List<ConfigRecord> changes =
         [
             .. values

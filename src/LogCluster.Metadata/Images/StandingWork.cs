@@ -10,7 +10,7 @@ namespace LogCluster.Metadata.Images;
 /// </summary>
 public static class StandingWork
 {
-    private const string DeadLetterKey = "errors.deadletterqueue.topic.name";
+    internal const string DeadLetterKey = "errors.deadletterqueue.topic.name";
 
     /// <summary>The topics that a setting names. Most settings name none.</summary>
     public static IEnumerable<string> TopicsOf(string key, string? value) =>
@@ -38,6 +38,20 @@ public static class StandingWork
         yield return new(AclOperation.Read, exchange);
         if (source is not null)
             yield return new(AclOperation.Read, source.Topic);
+    }
+
+    /// <summary>
+    /// Whether a change makes a group copy expired records. No member has fetched those, so only the rights of the owner protect them.
+    /// </summary>
+    internal static bool StartsCopyingExpired(GroupConfig before, GroupConfig after)
+    {
+        return Starts(group => group.ShareRecordTtlMs > 0)
+            || Starts(group => group.ShareRecordTtlMs > 0 || group.ShareRecordTtlHeaderEnable);
+
+        bool Starts(Func<GroupConfig, bool> expires) =>
+            after.ErrorsDeadletterqueueCopyRecordEnable
+            && expires(after)
+            && !(before.ErrorsDeadletterqueueCopyRecordEnable && expires(before));
     }
 
     /// <summary>A caller without a name owns nothing on an open cluster, or its work would stop when the cluster is secured.</summary>

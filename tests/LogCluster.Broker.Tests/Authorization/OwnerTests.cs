@@ -1,3 +1,4 @@
+using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -15,6 +16,8 @@ public sealed class OwnerTests : IDisposable
 {
     private const int Rate = 10_000;
     private const string DeadLetterKey = "errors.deadletterqueue.topic.name";
+    private const string CopyKey = "errors.deadletterqueue.copy.record.enable";
+    private const string TtlKey = "share.record.ttl.ms";
     private static readonly (string, string?) Fanout = ("exchange.type", "fanout");
     private static readonly (string, string?) TakesDeadLetters = ("errors.deadletterqueue.group.enable", "true");
     private static readonly TextRecord Kilobyte = new("k", new('v', 1_000));
@@ -199,13 +202,7 @@ public sealed class OwnerTests : IDisposable
         var ids = topics.ConvertAll(name => _node.Create(name, TakesDeadLetters));
         foreach (var (index, name) in topics.Index())
         {
-            _node.Configure(
-                ConfigResource.GroupType,
-                name,
-                ("share.record.ttl.ms", "1"),
-                (DeadLetterKey, topics[(index + 1) % count]),
-                ("errors.deadletterqueue.copy.record.enable", copies)
-            );
+            _node.Configure(ConfigResource.GroupType, name, (TtlKey, "1"), (DeadLetterKey, topics[(index + 1) % count]), (CopyKey, copies));
             _node.Call(new FindCoordinatorRequest { CoordinatorKeys = [name] }, 6);
             _node.Wait(1);
             _node.Call(
@@ -234,7 +231,55 @@ public sealed class OwnerTests : IDisposable
         Assert.All(topics, name => Assert.Equal(1, CountAfter(20, name)));
     }
 
+    [Fact]
+    public void Waiting_dead_letters_leave_when_another_user_takes_them_over()
+    {
+        StartQueue("shop", (CopyKey, "true"), (TtlKey, "1"));
+        Assert.Equal(0, CountAfter(5, "shop.dlq"));
+        ConfigureQueue("admin", (DeadLetterKey, "shop.dlq"));
+        Assert.Equal(1, CountAfter(5, "shop.dlq"));
+    }
+
+    [Fact]
+    public void Pointers_that_are_on_their_way_do_not_become_copies()
+    {
+        _node.Call(QuotaOfUser("shop", QuotaKeys.Produce, 10), 1);
+        StartQueue("shop", (TtlKey, "1"));
+        Assert.Equal(0, CountAfter(5, "shop.dlq"));
+        // Another expiry loads the queue again.
+        ConfigureQueue("shop", (CopyKey, "true"), (TtlKey, "2"), (DeadLetterKey, ""));
+        _node.Wait(5);
+        Assert.Empty(Assert.Single(_node.Read("shop.dlq")).Value);
+    }
+
+    [Theory]
+    [InlineData("true")]
+    [InlineData("false")]
+    public void A_tenant_cannot_copy_expired_records_with_the_rights_of_an_operator(string copies)
+    {
+        StartQueue("admin", (CopyKey, copies));
+        ConfigureQueue("shop", (CopyKey, "true"), (TtlKey, "1"));
+        ConfigureQueue("admin", (TtlKey, "2"));
+        Assert.Equal(0, CountAfter(5, "shop.dlq"));
+        _node.Grant(Allow(AclOperation.Read, Resource.Topic(Worker.Topic), "shop"));
+        Assert.Equal(1, CountAfter(5, "shop.dlq"));
+    }
+
     public void Dispose() => _node.Dispose();
+
+    /// <summary>Starts a group of the tenant on a topic with one record, which the tenant may not read.</summary>
+    private void StartQueue(string owner, params (string, string)[] settings)
+    {
+        _node.Grant(Allow(AclOperation.All, Resource.Group(Worker.Group), "shop"));
+        _node.Create(Worker.Topic);
+        _node.Create("shop.dlq", TakesDeadLetters);
+        ConfigureQueue(owner, [(DeadLetterKey, "shop.dlq"), .. settings]);
+        Assert.Empty(new Worker(_node).Fetch());
+        _node.Produce(Worker.Topic, Kilobyte);
+    }
+
+    private void ConfigureQueue(string user, params (string, string)[] settings) =>
+        _node.As(user, () => _node.Configure(ConfigResource.GroupType, Worker.Group, settings));
 
     private void Bind(string bindings) => _node.Configure(ConfigResource.TopicType, "shop.x", ("exchange.bindings", bindings));
 
