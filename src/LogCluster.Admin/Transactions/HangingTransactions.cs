@@ -12,13 +12,19 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
     /// <summary>
     /// The open transactions of partitions that their coordinator does not know, or that began longer ago than
     /// <paramref name="longestTimeout"/>. Throws <see cref="AdminException"/> while a coordinator is missing, because it might know them.
+    /// Partitions without a leader are a gap.
     /// </summary>
     public async Task<IReadOnlyList<OpenTransaction>> FindHangingAsync(
         IReadOnlyCollection<TopicPartition> partitions,
         TimeSpan longestTimeout
     )
     {
-        var suspects = await FindSuspectsAsync(partitions, longestTimeout);
+        var topics = (await cluster.DescribeAsync(partitions.Select(id => id.Topic).Distinct(StringComparer.Ordinal))).Topics.Values;
+        var led = partitions
+            .Except(topics.SelectMany(topic => topic.Places).Where(place => place.Info.Leader == NodeId.None).Select(place => place.Id))
+            .ToList();
+        cluster.Gaps.HasLeaderless |= led.Count < partitions.Count;
+        var suspects = await FindSuspectsAsync(led, longestTimeout);
         if (suspects.Count == 0)
             return [];
         // A coordinator forgets a partition only after its marker was written. So what is open and unknown twice has no end.
@@ -43,7 +49,7 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
 
         async Task<List<OpenTransaction>> RequireUnknownAsync()
         {
-            var named = (await FindAsync(partitions)).FindAll(open =>
+            var named = (await FindForCertainAsync(partitions)).FindAll(open =>
                 (startOffset ?? open.StartOffset) == open.StartOffset && (producerId ?? open.ProducerId) == open.ProducerId
             );
             if (named.Count == 0)
@@ -56,9 +62,19 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
 
     private async Task<List<OpenTransaction>> FindSuspectsAsync(IReadOnlyCollection<TopicPartition> partitions, TimeSpan longestTimeout)
     {
-        var open = await FindAsync(partitions);
+        var open = await FindForCertainAsync(partitions);
         // The timestamps of records do not tell the age of a transaction: a copy of an old record keeps its timestamp.
         return open.FindAll(transaction => transaction.Known is not { } known || known.OpenSeconds > longestTimeout.TotalSeconds);
+    }
+
+    /// <summary>A transaction counts as unknown only if every coordinator was there to be asked.</summary>
+    private async Task<List<OpenTransaction>> FindForCertainAsync(IReadOnlyCollection<TopicPartition> partitions)
+    {
+        var open = await FindAsync(partitions);
+        if (open.TrueForAll(transaction => transaction.Known is not null))
+            return open;
+        await RequireCoordinatorsAsync();
+        return await FindAsync(partitions);
     }
 
     /// <summary>The open transactions of partitions, as their leaders know them, with the ids that their coordinators know.</summary>
@@ -68,7 +84,6 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         await cluster.Leaders.ForEachAsync(partitions, (leader, led) => DescribeAsync(leader, led, open));
         if (open.Count == 0)
             return open;
-        await RequireCoordinatorsAsync();
         var known = await transactionClient.DescribeManyAsync(openFor: TimeSpan.Zero);
         return
         [

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Core;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -50,7 +49,7 @@ public sealed class OfflineStateTests
         ["exchanges pending orders.delayed", "later"],
         ["txn list", Copier, NoTransactions],
         [$"txn describe {Copier}", "orders"],
-        ["txn find-hanging"],
+        ["txn find-hanging", "some partitions have no leader"],
         ["health", "__consumer_offsets"],
         ["cluster describe"],
         ["cluster logdirs"],
