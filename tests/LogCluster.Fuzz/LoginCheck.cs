@@ -87,7 +87,10 @@ internal sealed class LoginCheck : IScramAccounts, IDisposable
     {
         var recorder = new Peer([]);
         await using var client = new SslStream(recorder);
-        await _context.ConnectAsync(client, new PeerAddress("node.example", 1)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _context
+            .HandshakeWith(new PeerAddress("node.example", 1))
+            .RunAsync(client)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await using var server = new SslStream(new Peer(_source.Mutate(recorder.FirstWritten!, random)));
         await _tls.AcceptAsync(server);
         return "a hello alone completes a handshake";

@@ -1,7 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Exchanges;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Operations;
 

@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
 

@@ -5,6 +5,18 @@ namespace LogCluster.Core.Tests;
 /// <summary>A budget takes its lock only for waiters, so these tests race acquires, releases and cancellations on real threads.</summary>
 public sealed class MemoryBudgetThreadTests
 {
+    [Fact]
+    public void Shortages_count_only_while_the_budget_is_used_up()
+    {
+        var budget = new MemoryBudget("test", limitBytes: 100);
+        budget.Charge(50);
+        Assert.True(budget.TryAcquire(30));
+        Assert.Equal(0, budget.ShortageCount);
+        Assert.False(budget.TryAcquire(30));
+        budget.Charge(10);
+        Assert.Equal(2, budget.ShortageCount);
+    }
+
     [Theory]
     [InlineData(2, 100)]
     [InlineData(8, 60)]
