@@ -41,11 +41,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     public string Topic => _settings.DeadLetterTopic;
 
-    public Sender? Owner => Sender.Of(_settings.Owner, $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
+    public Sender? Owner => Sender.Of(OwnerOfFormerTopic ?? _settings.Owner, $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
 
     public bool IsEmpty => queue.NextDeadLetters(1) is [];
 
     public string? WaitReason => queue.WaitReason;
+
+    /// <summary>A shipment that outlasts its setting must get neither the rights of the node nor those of the next topic's owner.</summary>
+    private Caller? OwnerOfFormerTopic =>
+        queue.InFlight is { } stored && stored.TopicId != services.Image.FindTopic(Topic)?.Id ? Caller.TryParse(stored.Owner) : null;
 
     private bool ReadsDeadLetters => TakesDeadLetters(queue.Source.TopicPartition.Topic);
 
@@ -138,6 +142,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
                     Sequence = batch.Sequence,
                     DeadLetters = _letters,
                     Copies = (sbyte)(_wantsCopies ? 1 : 0),
+                    Owner = $"{Owner?.Caller}",
                 }
                 : null
         );

@@ -65,6 +65,32 @@ public sealed class OwnerTests : IDisposable
         Assert.Equal(1, CountAfter(5, "payments"));
     }
 
+    [Theory]
+    [InlineData("", 0)]
+    [InlineData("dlq.next", 1)]
+    public void A_dead_letter_on_its_way_keeps_its_owner_when_the_group_changes_its_topic(string next, int countInNext)
+    {
+        var right = Allow(AclOperation.Write, Resource.Topic("dlq.bank"), "shop");
+        _node.Create(Worker.Topic);
+        _node.Create("dlq.bank", TakesDeadLetters);
+        _node.Create("dlq.next", TakesDeadLetters);
+        _node.Grant(right, Allow(AclOperation.All, Resource.Group(Worker.Group), "shop"));
+        _node.Call(QuotaOfUser("shop", QuotaKeys.Produce, 1), 1);
+        _node.As("shop", () =>
+            _node.Configure(ConfigResource.GroupType, Worker.Group, ("share.record.ttl.ms", "1"), (DeadLetterKey, "dlq.bank"))
+        );
+        Assert.Empty(new Worker(_node).Fetch());
+        _node.Produce(Worker.Topic, Kilobyte);
+        Assert.Equal(0, CountAfter(5, "dlq.bank"));
+        _node.Revoke(right);
+        _node.Configure(ConfigResource.GroupType, Worker.Group, (DeadLetterKey, next));
+        _node.Restart();
+        _node.Wait(5);
+        Assert.Empty(new Worker(_node, "b").Fetch());
+        Assert.Equal(0, CountAfter(5, "dlq.bank"));
+        Assert.Equal(countInNext, _node.Read("dlq.next").Count);
+    }
+
     [Fact]
     public void A_tenant_cannot_name_the_dead_letter_topic_of_another_team()
     {
