@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Exchanges;
@@ -7,7 +8,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>
 /// The topics that a redrive may read and write because a header says so. Any writer of a dead-letter topic can forge that header, and the
 /// redrive has the rights of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
-/// dead-letter topic, or the settings of an exchange. Immutable.
+/// dead-letter topic, or the settings of an exchange. A target whose owner has lost a right does not count. Immutable.
 /// </summary>
 /// <param name="confirmed">Null trusts all.</param>
 internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed)
@@ -16,10 +17,17 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
     {
         if (query.Filter.Topic is not null || !await admin.Acls.AreEnforcedAsync())
             return new(query.Topic, confirmed: null);
+        var exchanges = (await new ExchangeClient(admin).FindAsync())
+            .Where(exchange => exchange.SideTopics.Contains(query.Topic, StringComparer.Ordinal))
+            .ToList();
+        var owners = await admin.Configs.ReadOwnersAsync(exchanges.Select(exchange => ResourceName.Topic(exchange.Topic.Name)));
+        var denied = owners
+            .SelectMany(work => work.Owners.Where(one => one.Denial.Length > 0).Select(one => (work.Work, one.Topic)))
+            .ToHashSet();
         var ofExchanges =
-            from exchange in await new ExchangeClient(admin).FindAsync()
-            where exchange.SideTopics.Contains(query.Topic, StringComparer.Ordinal)
+            from exchange in exchanges
             from topic in exchange.Bindings.Select(binding => binding.Split(':')[0]).Concat(exchange.SideTopics).Append(exchange.Topic.Name)
+            where !denied.Contains((ResourceName.Topic(exchange.Topic.Name), topic))
             select topic;
         return new(query.Topic, [.. ofExchanges]);
     }

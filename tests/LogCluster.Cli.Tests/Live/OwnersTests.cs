@@ -52,6 +52,25 @@ public sealed class OwnersTests
     }
 
     [Fact]
+    public async Task A_binding_lends_a_redrive_no_right_that_its_owner_lacks()
+    {
+        await using var broker = await BrokerProcess.StartAsync(Secured);
+        var logctl = new Logctl(broker.Bootstrap);
+        foreach (var topic in new[] { "payments", "mine", "dead" })
+            await logctl.LinesAsync($"topics create {topic}");
+        await logctl.LinesAsync("produce payments", "secret");
+        await logctl.LinesAsync("exchanges create in --bind payments --config exchange.deadletter.topic=dead");
+        await logctl.LinesAsync(
+            "produce dead --header __dlq.errors.topic=payments --header __dlq.errors.partition=0 --header __dlq.errors.offset=0",
+            "secret"
+        );
+        (await logctl.RunAsync("deadletters redrive dead --target mine --execute")).Failed(1, "may have forged");
+
+        await logctl.LinesAsync("acls add ANONYMOUS read topic/payments");
+        (await logctl.RunAsync("deadletters redrive dead")).Failed(1, "may have forged");
+    }
+
+    [Fact]
     public async Task A_header_of_a_producer_does_not_steer_a_redrive()
     {
         const string Forged = "--header __dlq.errors.topic=payments";
