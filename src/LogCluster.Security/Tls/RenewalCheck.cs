@@ -12,6 +12,9 @@ namespace LogCluster.Security.Tls;
 /// <param name="LogsInToNodes">They also ask this node for its certificate.</param>
 public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false, bool LogsInToNodes = false)
 {
+    /// <summary>At its usual security level, 2, OpenSSL fails every handshake with a shorter key, or with a weak signature.</summary>
+    private const int RsaBitsMin = 2048;
+
     /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence if the current stores should stay.</summary>
     internal void Check(TlsMaterial current, TlsMaterial next, DateTimeOffset now)
     {
@@ -26,6 +29,8 @@ public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false,
             stores =>
                 hosts.Any(host => IsFor(stores.Chain[0], host)) ? null : $"The new certificate is not for {string.Join(" or ", hosts)}.",
             stores => IsForServers(stores.Chain[0]) ? null : "The new certificate lacks the extended key usage serverAuth.",
+            stores => stores.Chain.Any(HasShortKey) ? $"A new certificate has an RSA key of fewer than {RsaBitsMin} bits." : null,
+            stores => stores.Chain.Any(HasWeakSignature) ? "A new certificate is signed with MD5 or SHA-1." : null,
             stores => ServesNodes ? FaultAtOtherNode(stores, isOfServer: true) : null,
             stores => LogsInToNodes ? FaultAtOtherNode(stores, isOfServer: false) : null,
         ];
@@ -49,6 +54,17 @@ public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false,
 
         return null;
     }
+
+    private static bool HasShortKey(X509Certificate2 certificate)
+    {
+        using var key = certificate.GetRSAPublicKey();
+        return key?.KeySize < RsaBitsMin;
+    }
+
+    /// <summary>RSA with MD5 or SHA-1, and ECDSA with SHA-1 (RFC 3279). The signature of a root does not matter.</summary>
+    private static bool HasWeakSignature(X509Certificate2 certificate) =>
+        certificate.Subject != certificate.Issuer
+        && certificate.SignatureAlgorithm.Value is "1.2.840.113549.1.1.4" or "1.2.840.113549.1.1.5" or "1.2.840.10045.4.1";
 
     private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
         PeerCheck.HostsOf(certificate).DefaultIfEmpty(certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false));

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using LogCluster.Security.Tls;
 using Microsoft.Extensions.Time.Testing;
@@ -54,6 +55,20 @@ public sealed class RenewalTests : IDisposable
         Assert.True(Takes(context, _ca.Issue("CN=node")));
     }
 
+    [Theory]
+    [InlineData(1024, "fewer than 2048 bits")]
+    [InlineData(2048, "SHA-1")]
+    public void A_certificate_that_is_too_weak_for_OpenSSL_is_not_used(int bits, string sentence)
+    {
+        using var key = RSA.Create(bits);
+        var request = new CertificateRequest("CN=node", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
+        request.CertificateExtensions.Add(_ca.Issue("CN=node").Extensions[0]);
+        var now = _time.GetUtcNow();
+        using var weak = request.Create(_ca.Root.SubjectName, new ClaimsSha1(), now.AddDays(-1), now.AddDays(1), [1]);
+        Assert.False(Takes(Open(new()), weak.CopyWithPrivateKey(key)));
+        Assert.Contains(sentence, Assert.Single(_reports), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void Without_an_advertised_host_a_certificate_must_keep_one_of_its_names()
     {
@@ -83,5 +98,16 @@ public sealed class RenewalTests : IDisposable
         Assert.False(Takes(context, _ca.Issue("CN=node")));
         Assert.Contains("would refuse each other", Assert.Single(_reports), StringComparison.Ordinal);
         Assert.True(Takes(context, next.Issue("CN=node")));
+    }
+
+    /// <summary>.NET refuses to sign with SHA-1, so this only names that algorithm.</summary>
+    private sealed class ClaimsSha1 : X509SignatureGenerator
+    {
+        public override byte[] GetSignatureAlgorithmIdentifier(HashAlgorithmName hashAlgorithm) =>
+            Convert.FromHexString("300D06092A864886F70D0101050500");
+
+        public override byte[] SignData(byte[] data, HashAlgorithmName hashAlgorithm) => new byte[256];
+
+        protected override PublicKey BuildPublicKey() => throw new NotSupportedException();
     }
 }
