@@ -101,7 +101,7 @@ public sealed class GroupConsumer(
         }
 
         var uncommitted = _membership.Assignment.Where(partition => !committed.ContainsKey(partition)).ToList();
-        foreach (var (partition, offset) in await admin.Records.ResolveAsync(start, uncommitted))
+        foreach (var (partition, offset) in await admin.Records.ResolveAsync(start, uncommitted, settings.IsCommittedOnly))
             fetcher.Positions[partition] = offset;
         foreach (var partition in _membership.Assignment.Where(committed.ContainsKey))
             fetcher.Positions[partition] = committed[partition].Offset;

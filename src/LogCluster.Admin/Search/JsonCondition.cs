@@ -10,7 +10,8 @@ namespace LogCluster.Admin.Search;
 /// </summary>
 public sealed partial class JsonCondition
 {
-    public const string Help = "use a path such as customer.id, items[0].sku, items[*].sku or ['a name.with dots'].";
+    public const string Help =
+        "use a path such as customer.id, items[0].sku, items[*].sku or ['a name.with dots'], then one = and the value.";
 
     /// <summary>A name, an index, or neither for any element.</summary>
     private readonly (string? Name, int? Index)[] _path;
@@ -32,7 +33,7 @@ public sealed partial class JsonCondition
         }
     }
 
-    /// <summary>Null for a path that <see cref="Help"/> does not describe, such as one with a filter. It would never match.</summary>
+    /// <summary>Null for a path that <see cref="Help"/> does not describe, such as a filter, or for ==. It would never match.</summary>
     public static JsonCondition? TryParse(string path, string value)
     {
         var steps = path switch
@@ -42,7 +43,7 @@ public sealed partial class JsonCondition
             _ => $".{path}",
         };
         var found = Step().Matches(steps);
-        return found.Sum(step => step.Length) == steps.Length ? new([.. found.Select(StepOf)], value) : null;
+        return found.Sum(step => step.Length) == steps.Length && !value.StartsWith('=') ? new([.. found.Select(StepOf)], value) : null;
     }
 
     public bool Matches(JsonElement document) => Matches(document, depth: 0);

@@ -109,6 +109,9 @@ public sealed partial record RecordFilter
 
     private bool HasFields(byte[]? value)
     {
+        // As deep as Jackson writes by default. .NET would stop at 64.
+        const int DepthMax = 1_000;
+
         // A schema registry puts a zero and the id of the schema first.
         var json = value is [0, _, _, _, _, ..] ? value.AsMemory(5) : value;
         if (json.Span.StartsWith(Encoding.UTF8.Preamble))
@@ -117,7 +120,7 @@ public sealed partial record RecordFilter
             return false;
         try
         {
-            using var document = JsonDocument.Parse(json);
+            using var document = JsonDocument.Parse(json, new() { MaxDepth = DepthMax });
             return Fields.All(field => field.Matches(document.RootElement));
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or ArgumentOutOfRangeException)

@@ -36,6 +36,7 @@ public sealed class AwkwardTopicTests
         await AgreeAsync(all, $"consume {topic}");
         await AgreeAsync(all[^10..], $"consume {topic} --from -10");
         await AgreeAsync(committed[^10..], $"consume {topic} --from -10 --committed");
+        await AgreeAsync(committed[^10..], $"consume {topic} --from -10 --committed --group last");
         await AgreeAsync(all[..^10], $"consume {topic} --to -10");
         await AgreeAsync(named, $"search {topic} --text 'Müller & O'");
         await AgreeAsync(named, $"search {topic} --text 😀 --json items[1].price=1.5 --json $.items[*].price=7 --json items.1.price=15e-1");
@@ -88,6 +89,17 @@ public sealed class AwkwardTopicTests
                         .ToArray(),
                 offsets => offsets.Length > 1
             );
+    }
+
+    [Fact]
+    public async Task A_search_reads_deep_documents_and_refuses_a_double_equals_sign()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create deep");
+        await logctl.LinesAsync("produce deep", $$"""{"id":{{new string('[', 999)}}7{{new string(']', 999)}}}""");
+        Assert.Equal(["0"], await logctl.ColumnsAsync("search deep --json id=7", "offset"));
+        (await logctl.RunAsync("search deep --json id==7")).Failed(2, "one =");
     }
 
     [Fact]
