@@ -16,6 +16,9 @@ namespace LogCluster.Node.Records;
 /// <param name="bytesMax"><c>fetch.max.bytes</c></param>
 public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int bytesMax)
 {
+    /// <summary>About a thousand partitions. A larger request needs memory from the budget even for a short wait.</summary>
+    private const int SmallRequestBytesMax = 32 << 10;
+
     /// <summary>
     /// A longer wait needs memory from the budget. It also wakes at this interval, to see whether its client is still there.
     /// </summary>
@@ -39,7 +42,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         );
         if (reader.IsReplica && node.Authorizer.AccessOf(client).IsNode)
             client.Connection.UseBudget(replicas.Budget);
-        using var wait = BudgetedWait.Begin(node.WaitingBudget, options.WaitMsMax, ShortWaitMax, targets.Count, options.RequestBytes);
+        var freeWait = options.RequestBytes <= SmallRequestBytesMax ? ShortWaitMax : TimeSpan.Zero;
+        using var wait = BudgetedWait.Begin(node.WaitingBudget, options.WaitMsMax, freeWait, targets.Count, options.RequestBytes);
         var started = node.Time.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {

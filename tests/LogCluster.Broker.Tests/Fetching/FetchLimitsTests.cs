@@ -46,6 +46,23 @@ public sealed class FetchLimitsTests
         });
     }
 
+    [Theory]
+    [InlineData(1_500, true)]
+    [InlineData(5_000, false)]
+    public void A_fetch_with_many_entries_waits_only_within_the_budget(int count, bool waits)
+    {
+        using var node = new MessageBroker();
+        node.Create("t");
+        node.Broker.Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: int.MaxValue);
+        node.Restart();
+        var request = Requests.Fetch(12, "t", default, 0);
+        request.MaxWaitMs = 900;
+        request.Topics[0].Partitions = [.. Enumerable.Repeat(request.Topics[0].Partitions[0], count)];
+        var startMs = node.NowMs;
+        node.Call(request, version: 12);
+        Assert.Equal(waits, node.NowMs - startMs >= request.MaxWaitMs);
+    }
+
     [Fact]
     public void The_node_limits_the_bytes_of_a_response()
     {
