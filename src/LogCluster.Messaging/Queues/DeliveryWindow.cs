@@ -110,6 +110,8 @@ public sealed class DeliveryWindow
     /// <summary>An estimate of the memory for its records.</summary>
     public long SizeBytes => ((long)_open.Count * OpenRecordBytes) + ((long)_ahead.All.Count * RangeBytes);
 
+    public int OpenCount => _open.Count;
+
     public bool IsFull => _open.Count >= Capacity;
 
     /// <summary>There is room for enough records to be worth a read of the log.</summary>
@@ -215,11 +217,12 @@ public sealed class DeliveryWindow
     /// Frees the memory of the last records, as far as they only wait for a member or for their key. The end moves back, and their states
     /// become ranges, so they come back as they were. The first available record stays, because it expires next.
     /// </summary>
-    public void Shrink()
+    /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
+    public void Shrink(int keptCount)
     {
         var dropped = new Stack<StateRange>();
         while (
-            _available.TryPeek(out var first, out _)
+            (_available.TryPeek(out var first, out _) || _open.Count > keptCount)
             && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
             && last != first
         )

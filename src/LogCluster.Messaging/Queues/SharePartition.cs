@@ -113,6 +113,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     public Partition Source => partition;
 
+    /// <summary>Its window is far larger than it could grow now. At rest it then gives up records that wait for their keys.</summary>
+    public bool HasSurplus => _memory.Bytes > 2 * (services.Runtime.Budgets.Queues.FreeBytes + EmptyBytes);
+
     public QueueLogReader Log { get; } = new(partition, services.Excerpts);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
@@ -319,7 +322,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = Fill(window, wanted: 1, readsAhead: !IsResting(window));
         if (IsResting(window) && !MustScan(window, wanted: 1))
-            window.Shrink();
+            window.Shrink(keptCount: HasSurplus ? AffordableCount(window) : int.MaxValue);
         var last = _written.Notes!;
         var waitReason = window.Archiving.Count > 0 ? WaitReason ?? "" : "";
         var isSame =
@@ -373,13 +376,19 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     private static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
 
+    /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
+    private int AffordableCount(DeliveryWindow window)
+    {
+        var count = (window.OpenCount + (services.Runtime.Budgets.Queues.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
+        return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, DeliveryWindow.OpenRecordsMax);
+    }
+
     /// <summary>Reads the log into the window until so many records are available, and it has all that a former leader knew.</summary>
     private ErrorCode Fill(DeliveryWindow window, int wanted, bool readsAhead)
     {
         var error = ErrorCode.None;
-        var affordable = services.Runtime.Budgets.Queues.FreeBytes / DeliveryWindow.OpenRecordBytes;
-        var useful = readsAhead || window.HasStoredAhead ? affordable : Math.Min(affordable, ReadAheadRecords);
-        window.Capacity = (int)Math.Clamp(useful, DeliveryWindow.OpenRecordsMin, DeliveryWindow.OpenRecordsMax);
+        var affordable = AffordableCount(window);
+        window.Capacity = readsAhead || window.HasStoredAhead ? affordable : Math.Min(affordable, ReadAheadRecords);
         try
         {
             for (var i = 0; i < ScansPerCallMax && error == ErrorCode.None && MustScan(window, wanted); i++)

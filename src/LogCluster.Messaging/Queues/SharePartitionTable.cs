@@ -72,11 +72,12 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         All.ForEach(queue => queue.Close());
     }
 
-    /// <summary>Looks for new settings and steps of the wall clock on behalf of all queues, so that they can sleep.</summary>
+    /// <summary>Looks for new settings, steps of the clock and lack of memory on behalf of all queues, so that they can sleep.</summary>
     private async Task WatchAsync()
     {
         var wallClock = new WallClockWatch(services.Time);
         (object, object)? seen = null;
+        var seenShortages = 0L;
         while (!Volatile.Read(ref _isStopped))
         {
             await Task.Delay(WatchInterval, services.Time);
@@ -86,6 +87,10 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             else if (configuration != seen)
                 All.ForEach(queue => queue.FollowSettings());
             seen = configuration;
+            var shortages = services.Runtime.Budgets.Queues.ShortageCount;
+            if (shortages > seenShortages)
+                All.FindAll(queue => queue.HasSurplus).ForEach(queue => queue.Wake());
+            seenShortages = shortages;
             services.Excerpts.RemoveIdle();
         }
     }

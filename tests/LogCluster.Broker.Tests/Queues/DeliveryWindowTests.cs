@@ -95,7 +95,7 @@ public sealed class DeliveryWindowTests
         private void Shrink()
         {
             var before = (_window.StartOffset, _window.DoneCount, _window.KnownEndOffset);
-            _window.Shrink();
+            _window.Shrink(keptCount: _jobs.Count % 4);
             Assert.Equal(before, (_window.StartOffset, _window.DoneCount, _window.KnownEndOffset));
             Scan();
         }

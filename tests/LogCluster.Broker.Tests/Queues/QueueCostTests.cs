@@ -113,6 +113,29 @@ public sealed class QueueCostTests : IDisposable
         Assert.InRange(UsedBytes, 1 << 20, 5 << 19);
     }
 
+    [Fact]
+    public void Queues_that_wait_for_a_key_give_memory_back_to_one_that_needs_it()
+    {
+        _node.Broker.Limits = new(MemoryBytes: 12 << 20, OpenFilesMax: int.MaxValue);
+        _node.Restart();
+        Put(10_000, keyCount: 1);
+        for (var index = 0; index < 10; index++)
+            FailFirst($"stuck-{index}", "key", count: 1);
+        FailFirst("other", "none", count: 100);
+
+        void FailFirst(string group, string ordering, int count)
+        {
+            _node.Configure(ConfigResource.GroupType, group, ("share.retry.backoff.ms", "600000"));
+            var worker = Join(group, ordering);
+            for (var offset = 0; offset < count; offset++)
+            {
+                Assert.Equal([$"{offset}#1"], worker.Fetch(ordering == "key" ? 500 : 1));
+                worker.Send(AcknowledgeType.Release, offset);
+                _node.Wait(0.2);
+            }
+        }
+    }
+
     [Theory]
     [InlineData(CompressionCodec.None, "none", 1)]
     [InlineData(CompressionCodec.Gzip, "none", 1)]
