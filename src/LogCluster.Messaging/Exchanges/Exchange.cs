@@ -182,9 +182,8 @@ internal sealed class Exchange
     {
         var outboxes = _outboxes.Busy;
         var oldestMs = outboxes
-            .Select(outbox => outbox.Messages)
-            .Append(_dispatcher.Unroutable)
-            .SelectMany(messages => messages.Take(1), (_, first) => first.DueMs)
+            .Select(outbox => outbox.FirstDueMs)
+            .Concat(_dispatcher.Unroutable.Take(1).Select(first => first.DueMs))
             .Append(_schedule.NextMs)
             .Append(State.Position < _partition.LastStableOffset ? UnreadSinceMs() : long.MaxValue)
             .Min();

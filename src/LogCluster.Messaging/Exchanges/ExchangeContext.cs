@@ -85,6 +85,8 @@ public sealed record ExchangeServices(
 
     public BurstPace Pace { get; } = new();
 
+    internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
+
     /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
     public ExchangeMetrics? Metrics { get; set; }
 

@@ -38,7 +38,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// <summary>The messages of the current shipment.</summary>
     private List<Delivery> _deliveries = [];
     private long _chargedBytes;
-    private bool _lacksMemory;
+    private long? _firstDueMs;
     private DeliveryTarget? _target;
     private long _targetImageOffset = -1;
     private int _shipmentCount;
@@ -46,8 +46,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// <summary>The first message, if the target has just refused it alone, although its settings here allow it.</summary>
     private (OutgoingRecord Record, string Reason)? _refused;
 
-    /// <summary>The first message in the form for <see cref="_target"/>, so one that waits is compressed only once.</summary>
-    private Delivery? _first;
+    /// <summary>Why <see cref="_target"/> cannot take the first message. So one that waits is neither kept nor read again.</summary>
+    private (InstructionReader Settings, string Reason)? _obstacle;
+
+    /// <summary>The memory that the first message waits for; 0 if it does not.</summary>
+    private long _awaitedBytes;
 
     public ExchangeState.Outbox Stored => stored;
 
@@ -55,6 +58,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     public SortedTree Queue { get; } = exchange.Store.Tree($">{stored.Topic}");
 
     public IEnumerable<ExchangeMessage> Messages => Entries().Select(entry => ExchangeMessages.Decode(entry.Value));
+
+    public long FirstDueMs => (_firstDueMs ??= Messages.FirstOrDefault()?.DueMs) ?? long.MaxValue;
 
     public bool IsClosed => all.Steps.IsClosed;
 
@@ -94,7 +99,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public async Task<bool> RunAndReplicateAsync(Action step)
     {
-        if (_lacksMemory)
+        if (_chargedBytes > MemoryBytesMin)
+            services.LargeShipments.End(this);
+        if (_awaitedBytes > 0)
             await Task.Delay(MemoryPause, services.Time);
         return await all.Steps.RunAndReplicateAsync(() =>
         {
@@ -127,6 +134,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     {
         var image = services.Image;
         FindTarget(image);
+        _deliveries = [];
         var owners = services.Producer.Owners;
         if (
             _target is not null
@@ -137,25 +145,23 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return null;
         }
 
-        var first = _first ??= Fit(Deliveries.First());
+        WaitReason = ReferenceEquals(_obstacle?.Settings, exchange.Instructions) ? _obstacle?.Reason : null;
+        var hasWaited = _awaitedBytes > 0;
+        if (WaitReason is not null || (hasWaited && !TryAfford(_awaitedBytes)))
+            return null;
+        var first = Fit(Deliveries.First());
         var hasOtherPlace =
             (all.CanDeadLetter(Topic) && !HasRelays) || (_target is not null && !IsSiding && (HasRelays || IsDeadLetter(first.Message)));
         // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
         var refusal = first.Refusal
             ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
         WaitReason = hasOtherPlace ? null : refusal ?? _refused?.Reason;
+        _obstacle = refusal is null || hasOtherPlace ? null : (exchange.Instructions, refusal);
         // Many outboxes may make dead letters in one turn. Those that find it full go on in the next one.
         if (refusal is not null && (!hasOtherPlace || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
             return null;
-
-        // A large message goes to many targets a few at a time.
-        var othersBytesMax = Math.Max(exchange.Memory.FreeBytes, exchange.Memory.LimitBytes / 16);
-        _lacksMemory = MemoryOf(first) > MemoryBytesMin && all.Shipments.Bytes - _chargedBytes > othersBytesMax;
-        if (_lacksMemory)
-        {
-            (_first, _deliveries) = (null, []);
+        if (refusal is null && !hasWaited && !TryAfford(MemoryOf(first)))
             return null;
-        }
 
         _deliveries = [first];
         var memory = Math.Max(MemoryBytesMin, all.ShipmentMemoryBytes) - MemoryOf(first);
@@ -230,6 +236,24 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         WaitReason = all.CanDeadLetter(Topic) ? null : _refused?.Reason;
     }
 
+    /// <summary>
+    /// Whether a message may leave now. A shipment keeps its memory until it has arrived. So the second half of the budget is only for
+    /// targets that can take it.
+    /// </summary>
+    private bool TryAfford(long bytes)
+    {
+        var memory = exchange.Memory;
+        _awaitedBytes = 0;
+        if (bytes <= MemoryBytesMin || memory.FreeBytes >= memory.LimitBytes / 2)
+            return true;
+        if (_target is { IsWritable: false })
+            WaitReason = "has a partition that is offline, or has too few replicas in sync";
+        else if (all.Shipments.Bytes - _chargedBytes < memory.LimitBytes && services.LargeShipments.TryBegin(this, bytes))
+            return true;
+        _awaitedBytes = bytes;
+        return false;
+    }
+
     private static long MemoryOf(Delivery delivery) => DeliveryBytes + (2L * delivery.StoredBytes);
 
     private IEnumerable<StoreEntry> Entries()
@@ -243,8 +267,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (_targetImageOffset == image.NextOffset)
             return;
         _targetImageOffset = image.NextOffset;
+        var hadTarget = _target is not null;
         _target = DeliveryTarget.Find(Topic, image, services.Config);
-        _first = null;
+        // A target that is still missing refuses for the same reason.
+        if (hadTarget || _target is not null)
+            _obstacle = null;
     }
 
     private Delivery Fit(Delivery delivery)
@@ -281,7 +308,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         stored.Count -= _deliveries.Count;
         stored.InFlight = null;
         _deliveries = [];
-        _first = null;
+        _firstDueMs = null;
         _refused = null;
         WaitReason = null;
     }

@@ -21,6 +21,12 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     public int BatchBytesMax =>
         Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
 
+    /// <summary>Each partition has a leader, and enough replicas in sync.</summary>
+    public bool IsWritable =>
+        Topic.Partitions.Values.All(one =>
+            one.Leader != NodeId.None && one.InSyncReplicas.Length >= Math.Min(Settings.MinInSyncReplicas, one.Replicas.Length)
+        );
+
     /// <summary>The topic with its settings in this image; null if it does not exist.</summary>
     public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
         image.FindTopic(name) is { } topic

@@ -101,6 +101,73 @@ public sealed class ExchangeCostTests : IDisposable
         Assert.InRange(BytesOf("x"), 0, 3 * value.Length);
     }
 
+    [Fact]
+    public void Large_messages_of_many_exchanges_wait_on_the_disk_and_leave_within_the_budget()
+    {
+        RestartWithBudget(2 << 20);
+        for (var index = 0; index < 30; index++)
+        {
+            Create($"x{index}", "late");
+            _node.Produce($"x{index}", new TextRecord("k", new string('x', 100_000)));
+        }
+
+        _node.Wait(70);
+        Assert.Equal(0, _node.CostOfWaiting(10).Reads);
+        Assert.DoesNotContain(CollectionCensus.Of(_node.Broker.Node).Keys, name =>
+            name.StartsWith("OutgoingRecord.", StringComparison.Ordinal)
+        );
+        _node.Restart();
+        var peakBytes = 0L;
+        Disk.Faults.Writing = _ => peakBytes = Math.Max(peakBytes, UsedBytes);
+        _node.Create("late");
+        _node.Wait(5);
+        Disk.Faults.Writing = null;
+        Assert.Equal(30, _node.OffsetOf("late", -1));
+        Assert.InRange(peakBytes, 1, 2 << 20);
+    }
+
+    [Fact]
+    public void Targets_that_lack_replicas_leave_memory_for_a_healthy_one()
+    {
+        using var cluster = TestCluster.Combined(3);
+        var stuck = Enumerable.Range(0, 20).Select(index => $"t{index}").ToList();
+        cluster.Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: int.MaxValue);
+        cluster.Run(async () =>
+        {
+            foreach (var topic in stuck)
+                await cluster.CreateReplicatedAsync(topic, 1, ("min.insync.replicas", "3"));
+            await cluster.CreateReplicatedAsync("z");
+            await cluster.CreateReplicatedAsync("x", 1, ("exchange.type", "fanout"), ("exchange.bindings", $"{string.Join(',', stuck)},z"));
+        });
+        for (var node = 1; node < 3; node++)
+        {
+            cluster.Kill(node);
+            cluster.Start(node);
+            cluster.World.RunFor(TimeSpan.FromSeconds(15));
+        }
+
+        cluster.Kill(3);
+        cluster.World.RunFor(TimeSpan.FromSeconds(15));
+        cluster.Run(LeaderOf("x"), async connection =>
+        {
+            using var batch = new RecordBatchBuilder();
+            var bytes = TextRecord.Write(batch, 0, [new("k", new string('x', 100_000))]);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("x", bytes)).ErrorCode);
+        });
+        cluster.World.RunFor(TimeSpan.FromSeconds(1));
+        AssertArrived("z");
+        cluster.Start(3);
+        cluster.World.RunFor(TimeSpan.FromSeconds(15));
+        stuck.ForEach(AssertArrived);
+
+        int LeaderOf(string topic) => cluster.Image.Topics[topic].Partitions[0].Leader.Value;
+
+        void AssertArrived(string topic) =>
+            cluster.Run(LeaderOf(topic), async connection =>
+                Assert.Equal(1, (await connection.CallAsync(Requests.Fetch(12, topic, default, 0), version: 12)).Only().HighWatermark)
+            );
+    }
+
     [Theory]
     [InlineData(CompressionCodec.Gzip)]
     [InlineData(CompressionCodec.Zstd)]

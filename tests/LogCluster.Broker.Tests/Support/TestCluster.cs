@@ -2,6 +2,7 @@ using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Clusters;
@@ -41,6 +42,9 @@ internal sealed class TestCluster : IDisposable
         var started = Task.WhenAll(_nodes.Keys.ToList().Select(Begin));
         World.RunUntil(Task.WhenAny([started, .. _nodes.Values.Select(node => node.Node.Failed)]).Unwrap(), Limit, "The start");
     }
+
+    /// <summary>Of each process, from its next start on.</summary>
+    public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
     public static TestCluster Combined(int count, params (string Key, string Value)[] config) =>
         new([.. Enumerable.Repeat(ClusterNodes.BothRoles, count)], config);
@@ -106,6 +110,7 @@ internal sealed class TestCluster : IDisposable
             Meters.GetValueOrDefault(id)
         )
         {
+            Limits = Limits,
             Probe = new NodeProbe
             {
                 Replication = Replication,
