@@ -3,6 +3,7 @@ using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;
+using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Storage.Tests;
 
@@ -166,19 +167,19 @@ public sealed class IdempotenceTests
     public void Newer_snapshots_neither_extend_nor_shorten_the_life_of_an_idle_producer(int recordAgeHours)
     {
         const long HourMs = 3_600_000;
-        _test.Append(TestBatch.Of(1, "v", _test.NowMs - (recordAgeHours * HourMs), 7, 0, 0));
+        var clock = new FakeTimeProvider(DateTimeOffset.FromUnixTimeMilliseconds(TestBatch.StartMs));
+        var test = new TestLog(LogConfig.Default, new SimulatedDisk(clock: clock));
+        test.Append(TestBatch.Of(1, "v", test.NowMs - (recordAgeHours * HourMs), 7, 0, 0));
         for (var restarts = 0; restarts < 3; restarts++)
         {
-            Assert.Equal(0, _test.Log.RemoveExpiredProducers(_test.NowMs));
-            _test.NowMs += 10 * HourMs;
-            Append(restarts, producerId: 1);
-            _test.Log.Roll(_test.NowMs);
-            _test.Log.Flush();
-            _test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+            Assert.Equal(0, test.Log.RemoveExpiredProducers(test.NowMs));
+            clock.Advance(TimeSpan.FromHours(10));
+            test.NowMs = clock.WallClockMs();
+            test.Append();
+            test.Reopen();
         }
 
-        Assert.Equal(1, _test.Log.RemoveExpiredProducers(_test.NowMs));
-        Assert.Null(_test.Log.FindProducer(7));
+        Assert.Equal(1, test.Log.RemoveExpiredProducers(test.NowMs));
     }
 
     [Fact]

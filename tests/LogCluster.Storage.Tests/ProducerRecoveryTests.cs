@@ -35,6 +35,17 @@ public sealed class ProducerRecoveryTests
         Assert.Equal(LogView.NoOffset, _test.Log.View.FirstUnstableOffset);
     }
 
+    [Fact]
+    public void Compaction_keeps_nothing_for_an_expired_producer_that_the_log_still_knows()
+    {
+        _test.Append(TestBatch.Keyed([("k", "first")], _test.NowMs, 1, 0, 0));
+        _test.NowMs += 1000;
+        _test.Append(TestBatch.Keyed([("k", "later")], _test.NowMs));
+        Compact(_test);
+        Assert.DoesNotContain(_test.ReadAll(), batch => batch.HasProducerId);
+        Assert.NotNull(_test.Log.FindProducer(1));
+    }
+
     /// <summary>Producers come and go, so that compaction removes whole transactions. Any older recovery point is valid.</summary>
     [Fact]
     public void Open_transactions_are_the_same_after_a_crash_at_any_moment()

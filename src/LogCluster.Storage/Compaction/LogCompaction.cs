@@ -40,7 +40,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         if (latest.EndOffset == range.FirstDirtyOffset)
             yield break;
         var transactions = new CompactedTransactions(aborted);
-        var producers = log.GetProducers().ToDictionary(producer => producer.ProducerId);
+        var producers = log.GetActiveProducers(wallClockMs).ToDictionary(producer => producer.ProducerId);
         using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, wallClockMs);
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (
