@@ -39,7 +39,11 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     {
         var name = await live.NewTopicAsync(2);
         var csv = (await Logctl.RunAsync($"topics describe {name} -o csv")).Succeeded().Lines;
-        Assert.Equal("topic,partition,leader,leaderEpoch,replicas,isr,elr,offline,logStartOffset,logEndOffset", csv[0]);
+        Assert.Equal(
+            "topic,partition,leader,leaderEpoch,replicas,isr,elr,offline,logStartOffset,logEndOffset"
+                + ",lastRemoval,removedOffsets,removedBecause",
+            csv[0]
+        );
         Assert.Equal(3, csv.Length);
         var json = (await Logctl.RunAsync($"topics describe {name} -o json")).Succeeded();
         Assert.Equal(2, System.Text.Json.JsonDocument.Parse(json.Output).RootElement.GetArrayLength());
