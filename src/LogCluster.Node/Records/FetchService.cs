@@ -19,6 +19,9 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
     /// <summary>About a thousand partitions. A larger request needs memory from the budget even for a short wait.</summary>
     private const int SmallRequestBytesMax = 32 << 10;
 
+    /// <summary>A client whose fetch could not wait would repeat it at once. So its connection pauses instead.</summary>
+    private const int PauseMsMax = 100;
+
     /// <summary>
     /// A longer wait needs memory from the budget. It also wakes at this interval, to see whether its client is still there.
     /// </summary>
@@ -54,6 +57,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
             {
                 var left = wait.Time - node.Time.GetElapsedTime(started);
                 var isEnough = round.AvailableBytes >= bytesMin || round.IsUrgent || isInDebt || targets.Count == 0;
+                if (!isEnough && wait.Time == TimeSpan.Zero && options.WaitMsMax > 0)
+                    client.Connection.Mute.Extend(TimeSpan.FromMilliseconds(Math.Min(options.WaitMsMax, PauseMsMax)));
                 if (isEnough || left <= TimeSpan.Zero || targets.IsInterrupted)
                     return Complete(round, reader, client, options);
                 await WaitAsync(reader, round, targets, left < ShortWaitMax ? left : ShortWaitMax);

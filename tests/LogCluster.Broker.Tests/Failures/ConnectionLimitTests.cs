@@ -54,8 +54,10 @@ public sealed class ConnectionLimitTests
     }
 
     /// <summary>The budget is a sixteenth of the memory, here enough for about 2,000 partitions.</summary>
-    [Fact]
-    public void A_fetch_that_the_budget_has_no_room_for_does_not_wait_long()
+    [Theory]
+    [InlineData(900, 1_000, 1_000)]
+    [InlineData(1_500, 0, 100)]
+    public void A_fetch_that_the_budget_has_no_room_for_neither_waits_long_nor_spins(int partitions, int firstMs, int nextMs)
     {
         using var broker = new TestBroker { Limits = new(MemoryBytes: 16 << 20, OpenFilesMax: 1_024) };
         broker.Stop();
@@ -66,9 +68,12 @@ public sealed class ConnectionLimitTests
             await holding.SendAsync(LongFetch(partitions: 1_500), version: 12);
             await broker.Delay(TimeSpan.FromSeconds(1));
             using var late = await broker.ConnectAsync();
-            var sentAt = broker.ClientTime.GetTimestamp();
-            await late.CallAsync(LongFetch(partitions: 1_500), version: 12);
-            Assert.InRange(broker.ClientTime.GetElapsedTime(sentAt).TotalSeconds, 1, 2);
+            foreach (var expectedMs in new[] { firstMs, nextMs })
+            {
+                var sentAt = broker.ClientTime.GetTimestamp();
+                await late.CallAsync(LongFetch(partitions), version: 12);
+                Assert.InRange(broker.ClientTime.GetElapsedTime(sentAt).TotalMilliseconds, expectedMs - 20, expectedMs + 20);
+            }
         });
     }
 
