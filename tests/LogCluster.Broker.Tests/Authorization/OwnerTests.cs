@@ -274,6 +274,8 @@ public sealed class OwnerTests : IDisposable
         Assert.Equal(0, CountAfter(5, "shop.dlq"));
         // Another expiry loads the queue again.
         ConfigureQueue("shop", (CopyKey, "true"), (TtlKey, "2"), (DeadLetterKey, ""));
+        Assert.Equal(0, CountAfter(5, "shop.dlq"));
+        _node.Call(QuotaOfUser("shop", QuotaKeys.Produce, Rate), 1);
         _node.Wait(5);
         Assert.Empty(Assert.Single(_node.Read("shop.dlq")).Value);
     }
