@@ -259,6 +259,14 @@ public sealed class QueueTests : IDisposable
     }
 
     [Fact]
+    public void A_reset_of_no_partition_creates_no_group()
+    {
+        new Worker(_node).Fetch();
+        Assert.Equal(ErrorCode.None, _node.Call(new AlterShareGroupOffsetsRequest { GroupId = "other" }, version: 0).ErrorCode);
+        Assert.Equal(Worker.Group, Assert.Single(_node.Call(new ListGroupsRequest(), version: 5).Groups).GroupId);
+    }
+
+    [Fact]
     public void The_limits_of_the_node_count()
     {
         StartWith(

@@ -68,13 +68,18 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
         );
 
     /// <summary>Sets start offsets, and forgets all deliveries there. Creates the group if needed. Errors: NON_EMPTY_GROUP.</summary>
-    public Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets) =>
-        ChangeAsync(groupId, creates: true, (group, decision) =>
+    public async Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets)
+    {
+        // As in Kafka, a reset of no partition creates no group.
+        if (startOffsets.Count == 0 && groupId.Length > 0 && await coordinator.RunAsync(groupId, (found, _) => found is null, _ => false))
+            return null;
+        return await ChangeAsync(groupId, creates: true, (group, decision) =>
         {
             // The new epoch fences partition leaders that still have the old state.
             decision.Apply(group.EpochRecord(group.Epoch + 1, decision));
             return group.Changes.Begin(group, startOffsets, [], decision);
         });
+    }
 
     /// <summary>Deletes the states of an empty group for these topics, or for all. Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.</summary>
     /// <param name="topicIds">Null for all topics, before the group itself is deleted.</param>
