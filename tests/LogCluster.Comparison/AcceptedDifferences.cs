@@ -212,10 +212,14 @@ internal static class AcceptedDifferences
             ApiKey.InitializeShareGroupState,
             ApiKey.ReadShareGroupState,
             ApiKey.WriteShareGroupState,
+            ApiKey.ReadShareGroupStateSummary,
+            ApiKey.DeleteShareGroupState,
         }
         select new Rule(api, "", "ErrorMessage", "we send only the code"),
         .. from call in new[] { "no state", "an old leader epoch" }
         select new Rule(ApiKey.ReadShareGroupState, call, "StartOffset", "we send -1 with an error"),
+        .. from api in new[] { ApiKey.ReadShareGroupState, ApiKey.ReadShareGroupStateSummary }
+        select new Rule(api, "Broker", "Partitions[-1].StartOffset", "we send -1 with an error"),
         new(ApiKey.BrokerHeartbeat, "Controller", "ErrorCode", "we tell an unknown broker from one with a stale epoch"),
         new(ApiKey.AlterPartition, "Controller", "ErrorCode", "we check the broker also in a request without partitions"),
     ];
@@ -229,6 +233,10 @@ internal static class AcceptedDifferences
             _ when $"{difference.Kafka}{difference.Own}".Contains("AuthorizationFailed", StringComparison.Ordinal) => null,
             { Own: "\"Cluster authorization failed.\"", Kafka: { } message }
                 when message.StartsWith("\"Request ", StringComparison.Ordinal) => "Kafka's message repeats the whole request",
+            { Own: "\"Group authorization failed.\"", Kafka: "null" } when call.Api == ApiKey.DescribeShareGroupOffsets =>
+                "Kafka sends only the code",
+            { Own: "InvalidRequest", Kafka: "NotCoordinator" } when difference.Path.Contains("Partitions[-1]", StringComparison.Ordinal) =>
+                "we refuse a negative partition before we look for its coordinator",
             { Path: "HeartbeatIntervalMs", Own: "1000", Kafka: not "0" } => "a member that waits for its assignment comes back sooner",
             _ => Array.Find(Rules, rule => rule.IsFor(call, difference))?.Reason,
         };
