@@ -31,15 +31,17 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
             await Logctl.LinesAsync($"produce halves --header x-action=prepare --header x-message-id={id}", "half");
         await Logctl.UntilAsync("2 0 3 0", "exchanges describe halves", "delayed", "prepared", "inDoubt", "due");
 
-        var status = (await _console.ViewAsync("exchanges/halves")).GetProperty("status");
+        // Each check-back moves a message in the order, and is itself pending for a moment. So look between two of them.
+        const int Messages = 5;
+        string[] pending = ["offset", "state", "id"];
+        var listed = await Wait.ForAsync(() => Logctl.ColumnsAsync("exchanges pending halves", pending), rows => rows.Length == Messages);
+        var status = await Wait.ForAsync(
+            async () => (await _console.ViewAsync("exchanges/halves")).GetProperty("status"),
+            shown => shown.GetProperty("pending").GetArrayLength() == Messages
+        );
 
         Assert.Equal("2 0 3 0", Columns(status, "delayed", "prepared", "inDoubt", "undelivered"));
-        // Each check-back moves a message in the order.
-        string[] pending = ["offset", "state", "id"];
-        Assert.Equal(
-            (await Logctl.ColumnsAsync("exchanges pending halves", pending)).Order(StringComparer.Ordinal),
-            Rows(status.GetProperty("pending"), pending).Order(StringComparer.Ordinal)
-        );
+        Assert.Equal(listed.Order(StringComparer.Ordinal), Rows(status.GetProperty("pending"), pending).Order(StringComparer.Ordinal));
     }
 
     [Fact]

@@ -30,9 +30,9 @@ public sealed class Tool(string file, params string[] args)
     /// <summary>Runs a program that may fail, and returns its exit code and both outputs.</summary>
     public async Task<(int ExitCode, string Output, string Errors)> TryAsync()
     {
-        var output = "";
-        var (exitCode, said) = await EndAsync(write: null, async stream => output = await new StreamReader(stream).ReadToEndAsync());
-        return (exitCode, output, said);
+        var output = Task.FromResult("");
+        var (exitCode, said) = await EndAsync(write: null, stream => output = new StreamReader(stream).ReadToEndAsync());
+        return (exitCode, await output, said);
     }
 
     private async Task<(int ExitCode, string Errors)> EndAsync(Func<Stream, Task>? write, Func<Stream, Task> read)
