@@ -169,6 +169,10 @@ chaos: setup-test server ## injects faults into three nodes under stock clients,
 compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or ../shared/peers/kafka-4.4
 	@tests/setup/compare $(CONFIGURATION)
 
+.PHONY: compare-amqp
+compare-amqp: server ## sends 1,000 sequences of AMQP methods to the node and to RabbitMQ, and prints the differences; ARGS="--nodes 3"
+	@$(RUN) --project tests/LogCluster.AmqpComparison -- $(ARGS)
+
 bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
 	@bench/run $(ARGS)
 

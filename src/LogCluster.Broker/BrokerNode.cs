@@ -99,6 +99,9 @@ public sealed class BrokerNode(
     /// <summary>The listeners for clients with the addresses in force.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses => _service?.Addresses ?? [];
 
+    /// <summary>The AMQP listeners with the addresses in force; none before the start has completed.</summary>
+    public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses => _service?.AmqpAddresses ?? [];
+
     /// <summary>Fails when the node cannot go on; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
@@ -248,7 +251,7 @@ public sealed class BrokerNode(
                 Authorizer.Image = image;
             if (image.Credentials.Users.Count < userCount)
             {
-                _services?.Servers.ReviewLogins();
+                _services?.Listeners.ReviewLogins();
                 _controllerServer?.ReviewLogins();
             }
 
@@ -439,6 +442,8 @@ public sealed class BrokerNode(
     {
         _runtime?.Loops.Stop();
         var disconnected = _service?.StopAsync();
+        if (_replicas is not null)
+            await _replicas.Amqp.AbortWaitsAsync();
         if (_controllerServer is not null)
             await _controllerServer.StopAsync();
         if (disconnected is not null)

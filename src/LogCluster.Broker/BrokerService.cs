@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Runtime;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -69,7 +70,7 @@ internal sealed class BrokerService : IDisposable
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
         };
-        _server = services.Servers.Open(table, runtime.Budgets.ClientLimits(config));
+        _server = services.Listeners.Open(table, runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter);
         replicas.Queues.Parts.Services.Topics = services.Topics;
@@ -94,6 +95,9 @@ internal sealed class BrokerService : IDisposable
 
     /// <summary>The listeners with the addresses in force; none before this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
+
+    /// <summary>The same for AMQP, once the controller has unfenced this broker.</summary>
+    public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses { get; private set; } = [];
 
     /// <summary>
     /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
@@ -121,9 +125,11 @@ internal sealed class BrokerService : IDisposable
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = _config.ControllerSocketTimeout;
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
+        _replicas.Amqp.Open(CreateAmqpContext);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
+        AmqpAddresses = [.. settings.AmqpListeners.Select(listener => (listener.Name, ListenForAmqp(listener)))];
     }
 
     /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
@@ -141,7 +147,7 @@ internal sealed class BrokerService : IDisposable
         if (givesWay == _lifecycle.WantsFence)
             return;
         _lifecycle.WantsFence = givesWay;
-        _services.Servers.Suspend(givesWay ? "a disk of this node does not answer" : null);
+        _services.Listeners.Suspend(givesWay ? "a disk of this node does not answer" : null);
     }
 
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
@@ -184,6 +190,36 @@ internal sealed class BrokerService : IDisposable
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();
     }
+
+    private PeerAddress ListenForAmqp(ListenerSpec listener)
+    {
+        var address = _services.Listeners.Listen(listener.Name, listener.Address, _replicas.Amqp.Serve(), AmqpContext.ClientId);
+        var (log, shown) = (_runtime.Logging.Of(LogArea.Node), $"{listener.Name}://{address}");
+        log.LogAmqpListening(shown);
+        return address;
+    }
+
+    private AmqpContext CreateAmqpContext(LeaderRouter writes) =>
+        new(_self, _runtime, _replicas.Replication, _replicas.Live)
+        {
+            Loop = _runtime.Network.LoopContext,
+            Partitions = _replicas.Partitions,
+            Queues = _replicas.Queues.Parts,
+            Groups = _replicas.Groups.Coordinator,
+            ProducerIds = _replicas.Transactions.ProducerIds,
+            Authorizer = _services.Authorizer,
+            Quotas = _services.Quotas,
+            Traffic = _services.Traffic,
+            Gate = _services.Gate,
+            Controller = _services.Controller,
+            Topics = _services.Topics,
+            TopologyTopic = _services.AmqpTopic,
+            OffsetsTopic = _services.OffsetsTopic,
+            ShareStateTopic = _services.ShareStateTopic,
+            Writes = _services.ProduceOver(writes),
+            Metrics = _metrics is null ? null : new(_metrics.Meter),
+            Rules = _replicas.Amqp.Rules,
+        };
 
     /// <summary>The overrides may have names, and the metadata loader must not wait for a name server.</summary>
     private async Task SetConnectionsMaxAsync(NodeConfig current, ProcessLimits limits)

@@ -149,7 +149,7 @@ internal sealed class KafkaApis(
             new DescribeShareGroupOffsetsHandler(queues, share, new EndOffsets(replicas.Partitions, queues.Services.Router), _metadata),
             new AlterShareGroupOffsetsHandler(queues, share, services.ShareStateTopic, _metadata),
             new DeleteShareGroupOffsetsHandler(queues, share, _metadata),
-            .. ShareStateApis.Of(queues.Coordinator, queues),
+            .. ShareStateApis.Of(queues.Coordinator, queues, replicas.Amqp.Receive),
         ];
     }
 

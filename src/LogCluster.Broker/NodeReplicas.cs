@@ -58,7 +58,8 @@ internal sealed partial class NodeReplicas : IDisposable
         Transactions = new NodeTransactions(node, Groups.Coordinator);
         Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds);
         Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
-        _parts = [Groups, Transactions, Queues, Exchanges, new NodeUpkeep(node, changed, Live)];
+        Amqp = new NodeAmqp(node);
+        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -74,6 +75,8 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeQueues Queues { get; }
 
     public NodeExchanges Exchanges { get; }
+
+    public NodeAmqp Amqp { get; }
 
     /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>

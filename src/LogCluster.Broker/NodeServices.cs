@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Runtime;
 using LogCluster.Broker.Metrics;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
@@ -42,6 +43,7 @@ internal sealed class NodeServices
         var groupLog = runtime.Logging.Of(LogArea.Groups);
         OffsetsTopic = new(InternalTopic.Offsets, metadata, creator, config, groupLog.LogOffsetsTopicMissing);
         ShareStateTopic = new(InternalTopic.ShareState, metadata, creator, config, groupLog.LogShareTopicMissing);
+        AmqpTopic = new(InternalTopic.AmqpTopology, metadata, creator, config, groupLog.LogAmqpTopicMissing);
         var transactionLog = runtime.Logging.Of(LogArea.Transactions);
         TransactionTopic = new(InternalTopic.Transactions, metadata, creator, config, transactionLog.LogTransactionTopicMissing);
 
@@ -56,7 +58,7 @@ internal sealed class NodeServices
             producer.Open(ProduceOver, new(context));
 
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
-        Servers = new(runtime, Gate, Quotas);
+        Listeners = new(runtime, Gate, Quotas);
         Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes);
         Deletion = new(context);
         ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
@@ -77,13 +79,15 @@ internal sealed class NodeServices
 
     public CoordinatorTopic TransactionTopic { get; }
 
+    public CoordinatorTopic AmqpTopic { get; }
+
     /// <summary>
     /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
     /// before.
     /// </summary>
     public FencingGate Gate { get; }
 
-    public ClientServers Servers { get; }
+    public ClientListeners Listeners { get; }
 
     public PartitionFinder Partitions { get; }
 

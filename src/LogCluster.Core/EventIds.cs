@@ -115,11 +115,17 @@ public static class EventIds
     public const int ShareTopicMissing = 5014;
     public const int QueueTruncated = 5015;
     public const int ExchangeStuck = 5020;
+    public const int AmqpTopologyLoaded = 5030;
+    public const int AmqpTopologyMoved = 5031;
+    public const int AmqpTopicMissing = 5032;
+    public const int AmqpMessagesRefused = 5033;
 
     // 6000: network
     public const int ConnectionClosed = 6001;
     public const int ConnectionRefused = 6002;
     public const int InvalidFrame = 6003;
+    public const int AmqpListening = 6004;
+    public const int AmqpClientFailed = 6005;
     public const int LoginRefused = 6101;
     public const int OwnLoginFailed = 6102;
     public const int ListenersOpen = 6103;

@@ -34,6 +34,7 @@ public sealed partial class Connection : IDisposable
     private bool _isEnded;
 
     private long _unsentBytes;
+    private long _sessionFrames;
     private long _lastActivity;
     private volatile bool _isSending;
 
@@ -97,7 +98,7 @@ public sealed partial class Connection : IDisposable
     public bool IsDismissed { get; private set; }
 
     /// <summary>Cancelled when this side closes the connection.</summary>
-    internal CancellationToken Closing => _closing.Token;
+    public CancellationToken Closing => _closing.Token;
 
     /// <summary>
     /// Set before the start for a connection on trial: judges its first request after any login. False ends the connection.
@@ -107,6 +108,25 @@ public sealed partial class Connection : IDisposable
     /// <summary>Authenticates the peer; null on a listener without TLS and SASL.</summary>
     internal IConnectionGuard? Guard { get; init; }
 
+    /// <summary>The protocol of the listener; null for the requests and responses of the server's own protocol.</summary>
+    internal ISessionProtocol? Sessions { get; init; }
+
+    /// <summary>The memory of the responses and pushed frames that are not sent yet.</summary>
+    public long UnsentBytes => Volatile.Read(ref _unsentBytes);
+
+    /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
+    public async Task<LoginOutcome> LogInAsync(string user, string secret)
+    {
+        var outcome = Guard is null ? LoginOutcome.NotRequired : await Guard.LogInAsync(user, secret);
+        Caller = Guard?.Caller ?? Caller;
+        return outcome;
+    }
+
+    /// <summary>Whether the listener has users, and none of them is logged in on this connection.</summary>
+    public bool NeedsLogin => Guard is { IsAdmitted: false };
+
+    internal bool IsOnNodesListener(ConnectionLimits limits) => Sessions is null && Listener == limits.NodesListener;
+
     /// <summary>Updates the progress of the current frame. Called at intervals, by one thread at a time.</summary>
     internal FrameWatch Watch()
     {
@@ -114,7 +134,12 @@ public sealed partial class Connection : IDisposable
         if (_isSending)
             _watch.OnFrame(_completed.Current, isReceiving: false, _channel.SentBytes, HeldBytes);
         else if (incoming.HeldBytes > 0)
-            _watch.OnFrame(_started, isReceiving: true, incoming.ReceivedBytes, incoming.HeldBytes);
+            _watch.OnFrame(
+                Sessions is null ? _started : Volatile.Read(ref _sessionFrames),
+                isReceiving: true,
+                incoming.ReceivedBytes,
+                incoming.HeldBytes
+            );
         else
             _watch.OnIdle();
         return _watch;
@@ -131,8 +156,7 @@ public sealed partial class Connection : IDisposable
 
     /// <summary>
     /// Sends a frame that no request has asked for, behind all responses that are due, and takes ownership of it. It counts in the same
-    /// limits as a response, so this completes only when the connection has room for more. False if the connection has ended. From any
-    /// thread.
+    /// limits as a response. This completes when the frame is sent; with false if the connection has ended. From any thread.
     /// </summary>
     public async ValueTask<bool> PushAsync(WireWriter frame)
     {
@@ -142,7 +166,7 @@ public sealed partial class Connection : IDisposable
             return false;
         }
 
-        await WaitForCapacityAsync();
+        await _completed.WaitForAsync(Volatile.Read(ref _started), Timeout.InfiniteTimeSpan);
         return !_closing.IsCancellationRequested;
     }
 
@@ -155,7 +179,7 @@ public sealed partial class Connection : IDisposable
         var sending = SendResponsesAsync();
         try
         {
-            await ReceiveRequestsAsync();
+            await (Sessions is null ? ReceiveRequestsAsync() : RunSessionAsync(Sessions));
         }
         catch (InvalidFrameException e)
         {
@@ -178,6 +202,30 @@ public sealed partial class Connection : IDisposable
             _closed.TrySetResult();
             await sending;
             Dispose();
+        }
+    }
+
+    private async Task RunSessionAsync(ISessionProtocol protocol)
+    {
+        _channel.UseFraming(protocol.Framing);
+        if (Guard is not null)
+            await Guard.OpenAsync();
+        Caller = Guard?.Caller ?? Caller;
+        var session = protocol.Open(this);
+        try
+        {
+            while (await _channel.ReceiveAsync() is { } received)
+            {
+                using var frame = received;
+                Volatile.Write(ref _sessionFrames, _sessionFrames + 1);
+                if (NeedsLogin && !protocol.PrecedesLogin(frame))
+                    throw new InvalidFrameException("The client sent a frame without a login.");
+                await session.ReceiveAsync(frame.Memory);
+            }
+        }
+        finally
+        {
+            session.OnEnded();
         }
     }
 

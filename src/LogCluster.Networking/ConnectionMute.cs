@@ -23,7 +23,7 @@ public sealed class ConnectionMute(TimeProvider time)
     }
 
     /// <summary>Ends early when either side closes the connection. Never fails.</summary>
-    internal async Task WaitAsync(Connection connection)
+    public async Task WaitAsync(Connection connection)
     {
         while (Left is { Ticks: > 0 } left && !connection.IsAbandoned)
         {

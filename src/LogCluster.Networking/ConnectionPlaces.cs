@@ -29,7 +29,7 @@ internal sealed class ConnectionPlaces
         if (_ordinary.Count >= limits.ConnectionsMax)
         {
             // Everybody on this listener counts as a node (KIP-402).
-            var isSpared = connection.Listener == limits.NodesListener && _reserved.Count < limits.ReservedMax / 2;
+            var isSpared = connection.IsOnNodesListener(limits) && _reserved.Count < limits.ReservedMax / 2;
             if (!isSpared)
                 return $"{limits.ConnectionsMaxOrigin} is {limits.ConnectionsMax}";
             _reserved.Add(connection);

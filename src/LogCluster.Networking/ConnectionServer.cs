@@ -77,20 +77,21 @@ public sealed partial class ConnectionServer(
     }
 
     /// <summary>Starts to listen; returns the actual address.</summary>
-    public PeerAddress Listen(string name, PeerAddress address)
+    /// <param name="sessions">Another protocol for this address. Its connections count in the same limits.</param>
+    public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol? sessions = null)
     {
         var listener = network.WithReceiveBudget(_limits.RequestBudget).Listen(address);
         lock (_lock)
         {
             _listeners.Add(listener);
-            _acceptLoops.Add(AcceptAsync(name, listener));
+            _acceptLoops.Add(AcceptAsync(name, listener, sessions));
             _sweep ??= time.CreateTimer(_ => Sweep(), null, SweepInterval, SweepInterval);
         }
 
         return listener.Address;
     }
 
-    private async Task AcceptAsync(string name, IFrameListener listener)
+    private async Task AcceptAsync(string name, IFrameListener listener, ISessionProtocol? sessions)
     {
         await Task.Yield();
         while (await listener.AcceptAsync() is { } channel)
@@ -98,8 +99,10 @@ public sealed partial class ConnectionServer(
             var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
             {
                 Guard = GuardOf?.Invoke(name, channel),
+                Sessions = sessions,
             };
-            var (tooFast, pause) = _limits.Rates is { } rates && name != _limits.NodesListener ? rates.Admit(channel.Remote.Host) : default;
+            var (tooFast, pause) =
+                _limits.Rates is { } rates && !connection.IsOnNodesListener(_limits) ? rates.Admit(channel.Remote.Host) : default;
             var refusal = TryAdd(connection, tooFast);
             if (refusal is not null)
             {
@@ -133,6 +136,8 @@ public sealed partial class ConnectionServer(
 
     private bool TryAddOnTrial(Connection connection, string limit)
     {
+        if (connection.Sessions is not null)
+            return false;
         connection.MayUseReservation = frame => EndTrial(connection, limit, processor.IsFromNode(frame, connection));
         if (_places.TryAddOnTrial(connection, limit, _limits))
             return true;
@@ -185,7 +190,7 @@ public sealed partial class ConnectionServer(
                     _places.Remove(connection);
                 else if (connection.Guard?.Review() is { } reason)
                     Close(connection, reason);
-                else if (connection.Idle > current.IdleMax)
+                else if (connection.Idle > current.IdleMax && (connection.Sessions is null || connection.Closed.IsCompleted))
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)
                     Close(connection, "its request stopped arriving");

@@ -23,6 +23,26 @@ public interface IConnectionGuard
 
     /// <summary>Looks at a frame before the protocol gets it. Null lets the frame pass. The guard never disposes the frame.</summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
+
+    /// <summary>False until the peer has logged in, and again once a review has ended its login.</summary>
+    bool IsAdmitted { get; }
+
+    /// <summary>The login of an <see cref="ISessionProtocol"/>. The same user may repeat it, to prolong its session.</summary>
+    /// <param name="secret">A password, or a token of OAuth.</param>
+    Task<LoginOutcome> LogInAsync(string user, string secret);
+}
+
+/// <summary>How a login with a name and a secret has ended.</summary>
+public enum LoginOutcome
+{
+    Admitted,
+    Refused,
+
+    /// <summary>The client's address has guessed too often, so it must not learn whether its secret is right.</summary>
+    Withheld,
+
+    /// <summary>The listener has no users, so nothing was checked.</summary>
+    NotRequired,
 }
 
 /// <summary>The response of a guard to a frame that it intercepts.</summary>

@@ -17,6 +17,9 @@ public interface INetwork : IDialer
     /// </summary>
     INetwork ForControllers() => this;
 
+    /// <summary>Runs work where the connections of this network run. Without an event loop that is the caller's context.</summary>
+    SynchronizationContext LoopContext => SynchronizationContext.Current ?? new();
+
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 

@@ -24,17 +24,21 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
     public bool AdmitsStrangers => Sasl is null && Tls is not { RequiresCertificate: true };
 
-    /// <param name="framing">Null for the frames of Kafka.</param>
-    public IConnectionGuard GuardOf(IFrameChannel channel, ISaslFraming? framing = null) => new Guard(this, channel, framing);
+    public IConnectionGuard GuardOf(IFrameChannel channel) => new Guard(this, channel);
 
-    private sealed class Guard(ListenerSecurity listener, IFrameChannel channel, ISaslFraming? framing) : IConnectionGuard
+    private sealed class Guard(ListenerSecurity listener, IFrameChannel channel) : IConnectionGuard
     {
         private readonly long _acceptedAt = listener.Time.GetTimestamp();
         private readonly SaslSession? _session = listener.Sasl is null
             ? null
-            : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time) { Framing = framing };
+            : new(listener.Sasl, listener.Guesses, channel.Remote.Host, listener.Time);
         private volatile Identity? _admitted;
-        private volatile string? _deletion;
+        private volatile string? _endReason;
+
+        /// <summary>The node pushes to such a peer, so an expired session must end without a further request.</summary>
+        private volatile bool _hasSessionProtocol;
+
+        public bool IsAdmitted => _admitted is not null && _endReason is null;
 
         public Caller Caller { get; private set; } = Caller.Anonymous(channel.Remote.Host);
 
@@ -47,8 +51,10 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             }
 
             if (identity.IsDeleted?.Invoke() == true)
-                _deletion = $"the credentials with which {identity.Principal} logged in were deleted";
-            return _deletion;
+                _endReason = $"the credentials with which {identity.Principal} logged in were deleted";
+            if (_hasSessionProtocol && _session!.HasExpired)
+                _endReason = $"the session of {identity.Principal} has expired";
+            return _endReason;
         }
 
         public async Task OpenAsync()
@@ -73,9 +79,9 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
         {
             if (_session is null)
                 return null;
-            if (_deletion is { } deletion)
+            if (_endReason is { } endReason)
             {
-                await RefuseAsync($"The connection ends, because {deletion}.");
+                await RefuseAsync($"The connection ends, because {endReason}.");
                 return new(Response: null, IsLast: true);
             }
 
@@ -85,6 +91,21 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             else if (reply is not null && _session.Identity is { } identity)
                 Admit(identity);
             return reply;
+        }
+
+        public async Task<LoginOutcome> LogInAsync(string user, string secret)
+        {
+            if (_session is null)
+                return LoginOutcome.NotRequired;
+            if (_session.Refusal is not null)
+                return LoginOutcome.Refused;
+            _hasSessionProtocol = true;
+            var outcome = await _session.LogInAsync(user, secret);
+            if (outcome == LoginOutcome.Admitted)
+                Admit(_session.Identity!);
+            else
+                await RefuseAsync(_session.Refusal!);
+            return outcome;
         }
 
         private void Admit(Identity identity)

@@ -45,8 +45,13 @@ internal static class Program
 
         // Setting up the console log takes as long as reading the configuration, so do both at the same time.
         var logging = commandLine.Command == "serve" || dev is { NodeCount: 1 } ? Task.Run(() => new ConsoleLog()) : null;
-        string[] assignments = [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments];
-        var config = ConfigSources.Load(commandLine.ConfigFile, Environment.GetEnvironmentVariables(), assignments, out fault);
+        var config = Load(commandLine, dev, out fault);
+        if (config is not null && dev is not null)
+        {
+            dev = DevAmqp.AddTo(dev, config, Console.Out);
+            config = Load(commandLine, dev, out fault);
+        }
+
         if (config is null)
         {
             Console.Error.WriteLine(fault);
@@ -125,4 +130,12 @@ internal static class Program
         Console.Error.WriteLine(fault);
         return 1;
     }
+
+    private static NodeConfig? Load(CommandLine commandLine, DevLayout? dev, out string? fault) =>
+        ConfigSources.Load(
+            commandLine.ConfigFile,
+            Environment.GetEnvironmentVariables(),
+            [.. dev?.SettingsOf(1) ?? [], .. commandLine.Assignments],
+            out fault
+        );
 }

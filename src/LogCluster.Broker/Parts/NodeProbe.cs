@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Messaging.Exchanges;
@@ -51,4 +52,7 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of exchanges.</summary>
     public ExchangeRules Exchanges { get; init; } = ExchangeRules.Right;
+
+    /// <summary>Replaces the rules of AMQP.</summary>
+    public AmqpRules Amqp { get; init; } = AmqpRules.Right;
 }

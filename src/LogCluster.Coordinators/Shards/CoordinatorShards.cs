@@ -10,7 +10,7 @@ namespace LogCluster.Coordinators.Shards;
 /// returns Kafka's error code if that fails. Thread-safe.
 /// </summary>
 /// <param name="open">Creates the state machine of a partition and its host.</param>
-internal sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open)
+public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open)
     where TMachine : class, IStateMachine
 {
     private readonly Lock _lock = new();
@@ -173,7 +173,7 @@ internal sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, F
 }
 
 /// <summary>One partition of the internal topic that this node leads: its log, and the host that runs the state machine on it.</summary>
-internal sealed class Shard<TMachine>(IReplicatedLog log, StateMachineHost<TMachine> host)
+public sealed class Shard<TMachine>(IReplicatedLog log, StateMachineHost<TMachine> host)
     where TMachine : class, IStateMachine
 {
     private Task _loop = Task.CompletedTask;

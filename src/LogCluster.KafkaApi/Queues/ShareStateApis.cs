@@ -10,12 +10,13 @@ namespace LogCluster.KafkaApi.Queues;
 /// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
 public static class ShareStateApis
 {
-    public static IReadOnlyList<IApiHandler> Of(IShareStates states, Queueing queues) =>
+    /// <param name="amqp">Takes the frames of the AMQP part of another node; false if it cannot.</param>
+    public static IReadOnlyList<IApiHandler> Of(IShareStates states, Queueing queues, Func<ReadOnlyMemory<byte>, bool> amqp) =>
         [
             new InitializeShareGroupStateHandler(states),
             new ReadShareGroupStateHandler(states),
             new WriteShareGroupStateHandler(states),
-            new ReadShareGroupStateSummaryHandler(states, queues),
+            new ReadShareGroupStateSummaryHandler(states, queues, amqp),
             new DeleteShareGroupStateHandler(states),
         ];
 }
@@ -146,7 +147,7 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
 }
 
 /// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator. See also <see cref="QueueStarter"/>.</summary>
-public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queueing queues)
+public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queueing queues, Func<ReadOnlyMemory<byte>, bool> amqp)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
     protected override async ValueTask<ReadShareGroupStateSummaryResponse?> HandleAsync(
@@ -154,6 +155,8 @@ public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queue
         RequestContext context
     )
     {
+        if (!request.AmqpFrame.IsEmpty)
+            return new() { TookAmqpFrame = amqp(request.AmqpFrame) };
         if (!request.LoadsQueues && !request.VerifiesQueues)
             return await base.HandleAsync(request, context);
         Action<ShareKey> act = request.LoadsQueues ? queues.Load : queues.Verify;

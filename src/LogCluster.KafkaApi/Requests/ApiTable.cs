@@ -8,7 +8,6 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Clients;
 using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
-using LogCluster.Security.Sasl;
 
 namespace LogCluster.KafkaApi.Requests;
 
@@ -23,8 +22,6 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         .ToFrozenDictionary();
 
     public Authorizer Authorizer => authorizer;
-
-    public ISaslFraming? Logins => null;
 
     /// <summary>A request with more entries in all its arrays closes its connection.</summary>
     public int EntriesMax { get; init; } = 100_000;

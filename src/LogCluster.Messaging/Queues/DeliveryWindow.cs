@@ -18,6 +18,7 @@ namespace LogCluster.Messaging.Queues;
 /// Available   Acquired    a member fetches it, which begins an attempt
 /// Available   Archiving   it has expired, or has no attempt left
 /// Available   Done        retention has deleted it
+/// Available   Lent        it is pushed to a consumer of AMQP. It leaves this state as it leaves Acquired, but has no lock that ends
 /// Acquired    Acquired    the member renews its lock, or fetches it again from a new leader
 /// Acquired    Available   the broker has spoiled the attempt, and gives it back
 /// Acquired    Done        the member accepts it, or reports a gap
@@ -96,8 +97,10 @@ public sealed class DeliveryWindow
 
     public int AcquiredCount { get; private set; }
 
+    public int LentCount { get; private set; }
+
     /// <summary>The number of records that are blocked, backing off or archiving.</summary>
-    public int WaitingCount => _open.Count - AvailableCount - AcquiredCount;
+    public int WaitingCount => _open.Count - AvailableCount - AcquiredCount - LentCount;
 
     public long DeadCount { get; private set; }
 
@@ -298,7 +301,7 @@ public sealed class DeliveryWindow
         {
             var last = taken.Records.Count > 0 ? taken.Records[^1] : null;
             var addedBytes = record.Batch.BaseOffset == last?.Batch.BaseOffset ? 0 : record.Batch.SizeBytes;
-            var count = (short)(record.DeliveryCount + (record.Holder is null ? 1 : 0));
+            var count = short.CreateSaturating(record.DeliveryCount + (record.Holder is null ? 1 : 0));
             var fits =
                 addedBytes == 0
                     ? (limits.CompletesBatch && !Settings.Scan.OrdersByKey) || taken.HeldCount < limits.Records
@@ -408,6 +411,52 @@ public sealed class DeliveryWindow
             }
         }
         _observer.OnAccepted(accepted);
+    }
+
+    /// <summary>Hands out the next available record until <see cref="Settle"/>; null if there is none. No loan is stored.</summary>
+    public OpenRecord? Lend()
+    {
+        if (NextAvailable() is not { } record)
+            return null;
+        _available.Dequeue().MoveTo(RecordState.Lent);
+        LentCount++;
+        return record;
+    }
+
+    public void Settle(long offset, Settlement settlement)
+    {
+        var record = _byOffset[offset].Value;
+        Invariant.Check(record.State == RecordState.Lent);
+        LentCount--;
+        switch (settlement)
+        {
+            case Settlement.Accepted:
+                Finish(record, DeliveryState.Acknowledged);
+                _observer.OnAccepted(1);
+                break;
+            case Settlement.Rejected:
+                BeginArchiving(record, DeathReason.Rejected);
+                break;
+            case Settlement.Requeued:
+                // The count stays at one, or Kafka would give the record up after a way back.
+                record.DeliveryCount = Math.Max(record.DeliveryCount, (short)1);
+                Retry(record);
+                break;
+            case Settlement.Unseen:
+                Offer(record, afterMs: 0);
+                break;
+            default:
+                Lose(record, LossReason.Compaction);
+                break;
+        }
+    }
+
+    /// <summary>Archives the available records, and all that it has not read below an offset.</summary>
+    public void Purge(long belowOffset)
+    {
+        while (_available.TryDequeue(out var record, out _))
+            Finish(record, DeliveryState.Archived);
+        SkipTo(belowOffset, loss: null);
     }
 
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);

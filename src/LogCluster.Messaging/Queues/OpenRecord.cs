@@ -36,17 +36,24 @@ public sealed class OpenRecord(long offset, SourceBatch batch)
         Invariant.Check(
             (State, next)
                 is
-                    (RecordState.Blocked or RecordState.Acquired, RecordState.Available or RecordState.BackingOff or RecordState.Archiving)
+                    (
+                        RecordState.Blocked
+                            or RecordState.Acquired
+                            or RecordState.Lent,
+                        RecordState.Available
+                            or RecordState.BackingOff
+                            or RecordState.Archiving
+                    )
                     or
                     (RecordState.Blocked, RecordState.Acquired)
                     or
                     (RecordState.BackingOff, RecordState.Available)
                     or
-                    (RecordState.Available, RecordState.Archiving)
+                    (RecordState.Available, RecordState.Archiving or RecordState.Lent)
                     or
                     (RecordState.Available or RecordState.Acquired, RecordState.Acquired or RecordState.Done)
                     or
-                    (RecordState.Archiving, RecordState.Done)
+                    (RecordState.Archiving or RecordState.Lent, RecordState.Done)
         );
         Invariant.Check((Holder is not null) == (next == RecordState.Acquired));
         State = next;
@@ -67,6 +74,9 @@ public enum RecordState
     Blocked,
     Available,
     Acquired,
+
+    /// <summary>It is with a consumer that is not a member, for as long as that takes.</summary>
+    Lent,
     BackingOff,
     Archiving,
     Done,
@@ -76,6 +86,22 @@ public enum RecordState
 public sealed record SourceBatch(long BaseOffset, long NextOffset, int SizeBytes, long TimestampMs)
 {
     public long OffsetCount => NextOffset - BaseOffset;
+}
+
+/// <summary>How the loan of a record ends. The numbers travel between nodes.</summary>
+public enum Settlement : sbyte
+{
+    Accepted,
+    Rejected,
+
+    /// <summary>It goes back to its old place, and counts as delivered before.</summary>
+    Requeued,
+
+    /// <summary>It goes back as it was, because it never reached a consumer.</summary>
+    Unseen,
+
+    /// <summary>The log no longer has it.</summary>
+    Missing,
 }
 
 /// <summary>Why a group gives up a record. The numbers are stored.</summary>

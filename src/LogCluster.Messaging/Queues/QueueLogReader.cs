@@ -140,14 +140,21 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
     /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
     /// which archives them. If the records are less than half of their batches, the member gets excerpts instead.
     /// </summary>
-    public RecordData? Read(Acquisition acquisition)
+    public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes);
+
+    /// <summary>The same for records that are lent, in ascending order.</summary>
+    public RecordData? Read(List<OpenRecord> records) =>
+        Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes));
+
+    /// <param name="batchBytes">The size of their batches.</param>
+    private RecordData? Read(List<OpenRecord> wanted, int batchBytes)
     {
         try
         {
-            var usedBytes = acquisition.Records.Sum(record => (double)record.Batch.SizeBytes / record.Batch.OffsetCount);
-            if (2 * usedBytes < acquisition.SizeBytes && ReadExcerpts(acquisition) is { } few)
+            var usedBytes = wanted.Sum(record => (double)record.Batch.SizeBytes / record.Batch.OffsetCount);
+            if (2 * usedBytes < batchBytes && ReadExcerpts(wanted, batchBytes) is { } few)
                 return few;
-            return ReadWhole(acquisition);
+            return ReadWhole(wanted, batchBytes);
         }
         catch (IOException)
         {
@@ -156,27 +163,27 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
     }
 
     /// <summary>Null if a batch has no excerpt, or if the excerpts are larger than the compressed batches.</summary>
-    private byte[]? ReadExcerpts(Acquisition acquisition)
+    private byte[]? ReadExcerpts(List<OpenRecord> wanted, int batchBytes)
     {
         var joined = new ArrayBufferWriter<byte>();
-        foreach (var records in acquisition.Records.GroupBy(record => record.Batch.BaseOffset, record => record.Offset))
+        foreach (var records in wanted.GroupBy(record => record.Batch.BaseOffset, record => record.Offset))
         {
-            if (!excerpts.TryWrite(partition, _epoch, records.Key, [.. records], joined) || joined.WrittenCount > acquisition.SizeBytes)
+            if (!excerpts.TryWrite(partition, _epoch, records.Key, [.. records], joined) || joined.WrittenCount > batchBytes)
                 return null;
         }
         return joined.WrittenSpan.ToArray();
     }
 
-    private RecordData? ReadWhole(Acquisition acquisition)
+    private RecordData? ReadWhole(List<OpenRecord> wanted, int batchBytes)
     {
         var slices = new List<LogSlice>();
         try
         {
-            foreach (var (first, end) in RunsOf(acquisition))
+            foreach (var (first, end) in RunsOf(wanted))
             {
                 for (var offset = first; offset < end; )
                 {
-                    var read = partition.Log.Read(offset, acquisition.SizeBytes, end);
+                    var read = partition.Log.Read(offset, batchBytes, end);
                     if (read.Error != ErrorCode.None)
                         return null;
                     if (read.Slice is null)
@@ -193,10 +200,10 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
         }
     }
 
-    private static List<(long First, long End)> RunsOf(Acquisition acquisition)
+    private static List<(long First, long End)> RunsOf(List<OpenRecord> wanted)
     {
         var runs = new List<(long First, long End)>();
-        foreach (var record in acquisition.Records)
+        foreach (var record in wanted)
         {
             if (runs is [.., var last] && last.End >= record.Batch.BaseOffset)
                 runs[^1] = (last.First, record.Batch.NextOffset);

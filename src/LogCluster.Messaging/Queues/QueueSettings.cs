@@ -41,20 +41,23 @@ public sealed record QueueSettings
 
     /// <summary>The pause after so many deliveries. It doubles each time.</summary>
     public long BackoffAfter(int deliveryCount) =>
-        deliveryCount == 0 ? 0 : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
+        deliveryCount == 0 || BackoffMs == 0
+            ? 0
+            : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
 
     public static QueueSettings Of(string groupId, NodeConfig defaults, MetadataImage image)
     {
         var config = image.ConfigOfGroup(groupId, defaults);
         var hasDeadLetters = image.Features.GetValueOrDefault(FeatureLevels.ShareVersionName) >= FeatureLevels.DeadLettersShareVersion;
         var ttlMs = config.ShareRecordTtlMs;
+        var isOfAmqp = config.AmqpQueueId.Length > 0;
         return new()
         {
             LockMs = config.ShareRecordLockDurationMs,
             LocksMax = config.SharePartitionMaxRecordLocks,
-            DeliveryLimit = config.ShareDeliveryCountLimit,
+            DeliveryLimit = isOfAmqp ? int.MaxValue : config.ShareDeliveryCountLimit,
             AllowsRenewal = config.ShareRenewAcknowledgeEnable,
-            OffsetReset = config.ShareAutoOffsetReset,
+            OffsetReset = isOfAmqp ? "earliest" : config.ShareAutoOffsetReset,
             BackoffMs = config.ShareRetryBackoffMs,
             BackoffMaxMs = config.ShareRetryBackoffMaxMs,
             RecordsPerSecond = config.ShareMaxRecordsPerSecond,
@@ -62,7 +65,7 @@ public sealed record QueueSettings
             Owner = image.Owners.Of(new(ConfigResource.GroupType, groupId)).GetValueOrDefault(config.ErrorsDeadletterqueueTopicName),
             CopiesRecords = config.ErrorsDeadletterqueueCopyRecordEnable,
             Scan = new(
-                config.ShareIsolationLevel == "read_committed",
+                isOfAmqp || config.ShareIsolationLevel == "read_committed",
                 config.ShareOrdering == "key",
                 ttlMs > 0 ? ttlMs
                     : config.ShareRecordTtlHeaderEnable ? long.MaxValue

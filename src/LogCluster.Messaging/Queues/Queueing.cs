@@ -12,6 +12,9 @@ namespace LogCluster.Messaging.Queues;
 /// <param name="Coordinator">The states that this node stores.</param>
 public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions) : IShareProgress
 {
+    /// <summary>The consumers of AMQP are no members, and without its state their queue would deliver everything again.</summary>
+    private static readonly Fault OwnedByQueue = new(ErrorCode.NonEmptyGroup, "The group belongs to an AMQP queue: delete that queue.");
+
     public ShareGroupService Groups => Services.Groups;
 
     /// <summary>
@@ -60,10 +63,12 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds, Requester requester) =>
         WithHistoryAsync(
             groupId,
-            () => Groups.DeleteOffsetsAsync(groupId, topicIds),
+            () => IsOfAmqp(groupId) ? Task.FromResult<Fault?>(OwnedByQueue) : Groups.DeleteOffsetsAsync(groupId, topicIds),
             id => topicIds?.Contains(id.TopicId) == false ? null : -1,
             requester
         );
+
+    private bool IsOfAmqp(string groupId) => Services.Image.ConfigOfGroup(groupId, Services.Config).AmqpQueueId.Length > 0;
 
     /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
     /// <param name="targetOf">The new start offset; null if the partition stays as it is.</param>

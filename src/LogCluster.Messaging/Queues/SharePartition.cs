@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -126,6 +127,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;
 
+    /// <summary>A former leader may have lent the records below this offset; -1 if there was none.</summary>
+    public long InheritedEndOffset { get; private set; }
+
+    /// <summary>All records below this offset are done, also for the next leader.</summary>
+    public long StoredStartOffset { get; private set; }
+
     private long MonotonicMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
@@ -199,6 +206,45 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         }
     }
 
+    /// <summary>Completes when the state is loaded and this leader has stored it; with false if it closes before.</summary>
+    public async Task<bool> WaitUntilLoadedAsync() => await _stored.WaitForAsync(1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
+
+    /// <summary>
+    /// Lends the next records, which may leave at once. If they are fewer than wanted, <see cref="Offers"/> or the high watermark advance
+    /// when there are more. The first record may exceed the bytes, which count as they are in the log.
+    /// </summary>
+    public List<OpenRecord> Lend(int countMax, long bytesMax) =>
+        Use(window =>
+        {
+            var lent = new List<OpenRecord>();
+            _ = Fill(window, countMax, readsAhead: true);
+            for (var bytes = 0L; lent.Count < countMax && bytes < bytesMax && window.Lend() is { } record; )
+            {
+                lent.Add(record);
+                bytes += record.Batch.SizeBytes / record.Batch.OffsetCount;
+            }
+
+            _hasWaitingFetches |= window.AvailableCount == 0;
+            // The loop must shrink the window again, or go on with a scan that has found nothing so far.
+            if (lent.Count > 0 ? IsResting(window) : MustScan(window, wanted: 1))
+                Wake();
+            if (lent.Count > 0)
+                _restAtMs = MonotonicMs + RestAfterMs;
+            return lent;
+        })!;
+
+    /// <summary>Ends loans. The result holds only after <see cref="StoreAsync"/>.</summary>
+    public void Settle(List<(long Offset, Settlement Settlement)> loans) =>
+        Use(window =>
+        {
+            foreach (var (offset, settlement) in loans)
+                window.Settle(offset, settlement);
+            return true;
+        });
+
+    /// <summary>Archives all records that wait for a consumer. The result holds only after <see cref="StoreAsync"/>.</summary>
+    public void Purge() => Change(window => window.Purge(Log.EndFor(window.Settings.Scan)));
+
     public void Undo(Acquisition acquisition) => Change(window => window.Undo(acquisition));
 
     /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
@@ -251,18 +297,24 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 ? Math.Max(0, services.Runtime.WallClockMs - writtenMs)
                 : 0;
             return new QueueFigures(
-                Math.Max(0, open - window.AcquiredCount - window.WaitingCount),
-                window.AcquiredCount,
+                Math.Max(0, open - HeldCount(window) - window.WaitingCount),
+                HeldCount(window),
                 window.WaitingCount,
                 window.DeadCount,
                 ageMs
             );
         });
 
+    /// <summary>An AMQP queue restores its own state. Its deletion removes first the state, then the group, and last the topic.</summary>
+    private bool MustHaveState(MetadataImage image) =>
+        image.FindTopic(Key.Partition.TopicId) is not null
+        && image.ConfigOfGroup(Key.GroupId, services.Config).AmqpQueueId.Length == 0
+        && !image.ConfigsOf(ConfigResource.Topic(Key.GroupId)).ContainsKey("amqp.queue.id");
+
     private async Task<ErrorCode> LoadAsync()
     {
         var (error, state) = await services.States.ReadAsync(Key, _epoch.Value);
-        if (error == ErrorCode.InvalidRequest)
+        if (error == ErrorCode.InvalidRequest && MustHaveState(services.Image))
             group.OnStuck(partition.TopicPartition, "it has no state there; if that lasts, stop its members and reset its offsets");
         if (
             error == ErrorCode.None
@@ -279,6 +331,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             Invariant.Check(_window is null && _writeCount == 0);
             _window = window;
+            InheritedEndOffset = state is { Notes: null, StartOffset: < 0 } ? -1 : partition.Log.LogEndOffset;
             _loopDueMs = MonotonicMs;
             _written = state with
             {
@@ -330,7 +383,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             && !window.HasChanges
             && last.WaitReason == waitReason
             && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
-                == (window.AcquiredCount, window.WaitingCount, window.DeadCount, InFlight);
+                == (HeldCount(window), window.WaitingCount, window.DeadCount, InFlight);
         _written = _written.Ranges.Count > 0 ? _written with { Ranges = [] } : _written;
         if (isSame && MonotonicMs < _verifyAtMs)
             return null;
@@ -348,7 +401,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             Notes = new()
             {
                 Serial = last.Serial + 1,
-                Acquired = window.AcquiredCount,
+                Acquired = HeldCount(window),
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
                 InFlight = InFlight,
@@ -367,12 +420,18 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             var error = await services.States.WriteAsync(Key, change);
             if (error == ErrorCode.None)
+            {
+                StoredStartOffset = Math.Max(StoredStartOffset, change.StartOffset);
                 _stored.Advance(_writeCount);
+            }
+
             if (!MayPass(error) || IsClosed)
                 return error;
             await PauseAsync(RetryPause);
         }
     }
+
+    private static int HeldCount(DeliveryWindow window) => window.AcquiredCount + window.LentCount;
 
     private static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
 

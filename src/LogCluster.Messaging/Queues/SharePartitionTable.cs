@@ -41,7 +41,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     public void Verify(ShareKey key) => _byKey.GetValueOrDefault(key)?.Verify();
 
     /// <summary>Finds a share partition, or begins to load it; null if this node does not lead the partition.</summary>
-    internal SharePartition? Open(ShareKey key)
+    public SharePartition? Open(ShareKey key)
     {
         if (_byKey.TryGetValue(key, out var open) && !open.IsClosed)
             return open;

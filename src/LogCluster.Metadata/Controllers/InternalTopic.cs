@@ -18,7 +18,7 @@ public sealed class InternalTopic
 
     /// <param name="configPrefix">The prefix of the node's settings for the topic.</param>
     /// <param name="required">The settings that must not change.</param>
-    /// <param name="defaults">The other settings, besides the segment size.</param>
+    /// <param name="defaults">The other settings.</param>
     private InternalTopic(string name, string configPrefix, (string, string)[] required, Func<NodeConfig, (string, string)[]> defaults) =>
         (Name, _configPrefix, _required, _defaults) = (name, configPrefix, required, defaults);
 
@@ -40,7 +40,19 @@ public sealed class InternalTopic
             [("compression.type", "producer"), ("min.insync.replicas", $"{config.ShareCoordinatorStateTopicMinIsr}")]
         );
 
-    public static IReadOnlyList<InternalTopic> All { get; } = [Offsets, Transactions, ShareState];
+    /// <summary>The exchanges, queues and bindings of AMQP. It has as many replicas as the offsets. Kafka never reads it.</summary>
+    public static InternalTopic AmqpTopology { get; } =
+        new("__amqp_topology", "offsets.topic", [(PolicyKey, "compact"), ("delete.retention.ms", "3600000")], _ =>
+            [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", "8388608")]
+        )
+        {
+            PartitionCount = 1,
+        };
+
+    public static IReadOnlyList<InternalTopic> All { get; } = [Offsets, Transactions, ShareState, AmqpTopology];
+
+    /// <summary>Null if the node's settings decide.</summary>
+    private int? PartitionCount { get; init; }
 
     public string Name { get; }
 
@@ -57,14 +69,14 @@ public sealed class InternalTopic
     public void Complete(CreateTopicsRequest.CreatableTopic topic, NodeConfig config, int replicasMax = int.MaxValue)
     {
         if (topic is { NumPartitions: -1, Assignments: [] })
-            topic.NumPartitions = config.Int(_configPrefix + ".num.partitions");
+            topic.NumPartitions = PartitionCount ?? config.Int(_configPrefix + ".num.partitions");
         if (topic is { ReplicationFactor: -1, Assignments: [] })
             topic.ReplicationFactor = (short)Math.Min(config.Int(ReplicationKey), replicasMax);
         (string, string)[] settings =
         [
             .. _required,
-            ("segment.bytes", config.Text(_configPrefix + ".segment.bytes")!),
             .. _defaults(config),
+            ("segment.bytes", config.Text(_configPrefix + ".segment.bytes")!),
         ];
         foreach (var (key, value) in settings)
         {

@@ -88,7 +88,8 @@ public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<
     public bool IsInternal => IsNameOfInternal(Name);
 
     /// <summary>True for the topics that only coordinators write to.</summary>
-    public static bool IsNameOfInternal(string name) => name is "__consumer_offsets" or "__transaction_state" or "__share_group_state";
+    public static bool IsNameOfInternal(string name) =>
+        name is "__consumer_offsets" or "__transaction_state" or "__share_group_state" or "__amqp_topology";
 }
 
 /// <summary>What a dynamic configuration value belongs to. The types are Kafka's.</summary>

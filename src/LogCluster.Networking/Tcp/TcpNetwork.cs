@@ -14,6 +14,8 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
 
     public INetwork ForControllers() => new TcpNetwork(Options) { Loop = EventLoop.ControlPlane };
 
+    public SynchronizationContext LoopContext => Loop.Value;
+
     public Task RunOnLoopAsync(Func<Task> work) => Loop.Value.RunAsync(work);
 
     public override IFrameListener Listen(PeerAddress address)

@@ -167,15 +167,14 @@ public sealed class NodeAuthentication
                 _logger.LogOwnLoginFailed(node.InterBrokerListener, e.Message);
         }
 
-        var open = node.AllListeners.Where(own =>
-            !ListenerSpec.IsLoopback(own.Address.Host) && _listeners[own.Name] is not { AdmitsStrangers: false }
-        );
+        var open = node
+            .AllListeners.Concat(node.AmqpListeners)
+            .Where(own => !ListenerSpec.IsLoopback(own.Address.Host) && _listeners[own.Name] is not { AdmitsStrangers: false });
         if (string.Join(", ", open.Select(own => $"{own.Name}://{own.Address}").Concat(UnguardedHttp())) is { Length: > 0 } names)
             _logger.LogListenersOpen(names);
     }
 
-    internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel, ISaslFraming? framing) =>
-        _listeners[listener]?.GuardOf(channel, framing);
+    internal IConnectionGuard? GuardOf(string listener, IFrameChannel channel) => _listeners[listener]?.GuardOf(channel);
 
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 

@@ -82,6 +82,22 @@ public sealed class ControllerClient(
             machine => machine.AlterConfigs(request, call.Caller)
         );
 
+    /// <summary>Changes settings in this broker's own name.</summary>
+    public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request) =>
+        SendCommandAsync(
+            request,
+            response => First(response.Responses, resource => resource.ErrorCode),
+            machine => machine.AlterConfigs(request)
+        );
+
+    /// <summary>Deletes topics in this broker's own name.</summary>
+    public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request) =>
+        SendCommandAsync(
+            request,
+            response => First(response.Responses, topic => topic.ErrorCode),
+            machine => machine.DeleteTopics(request)
+        );
+
     public Task<AlterConfigsResponse> AlterConfigsAsync(AlterConfigsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,

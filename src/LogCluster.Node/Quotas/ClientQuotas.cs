@@ -59,7 +59,21 @@ public sealed class ClientQuotas : IConnectionRates
     internal RequestUsage? BeginRequest(in Client client, bool isProduce) =>
         Image.IsEmpty || (!isProduce && IsNode(client)) ? null : new(this, client, Image.For(client.Entity, QuotaKeys.RequestTime));
 
-    internal void ChargeProduced(in Client client, long bytes) => ChargeAndPause(client, QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
+    /// <summary>The same for work of a session, which has no requests. Null unless the client has a quota of request time.</summary>
+    public RequestUsage? BeginWork(in Client client) =>
+        QuotaOf(client.Sender, QuotaKeys.RequestTime) is { } quota ? new(this, client, quota) : null;
+
+    /// <summary>Charges bytes that the node pushes to a client, and returns for how many ms it must push no more.</summary>
+    public long ChargePushed(in Client client, long bytes)
+    {
+        var pauseMs = FetchQuotaOf(client) is { } quota ? Charge(quota, client.Entity, bytes) : 0;
+        if (pauseMs >= 1)
+            _metrics?.Throttled(QuotaKeys.Consume, pauseMs);
+        return int.CreateSaturating(pauseMs);
+    }
+
+    /// <summary>Charges bytes that a client has written, and mutes its connection while it is above its quota.</summary>
+    public void ChargeProduced(in Client client, long bytes) => ChargeAndPause(client, QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
 
     internal void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
 

@@ -21,6 +21,8 @@ public static class NodeClientIds
         "share-state-",
         "queues-",
         "exchanges-",
+        "amqp-links-",
+        "amqp-writes-",
         "stop check-",
     ];
 

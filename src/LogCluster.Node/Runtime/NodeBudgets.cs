@@ -40,6 +40,15 @@ public sealed record NodeBudgets(
     /// <summary>For the keys of all running compactions. With less than it needs, a compaction takes several passes.</summary>
     public long CompactionBytesMax { get; private init; }
 
+    /// <summary>For the messages of AMQP clients until their queues have them. When it is used up, publishers are blocked.</summary>
+    public required MemoryBudget AmqpPublishes { get; init; }
+
+    /// <summary>For the messages in temporary queues and in open transactions. When it runs low, these refuse messages.</summary>
+    public required MemoryBudget AmqpTemporary { get; init; }
+
+    /// <summary>For exchanges, queues, bindings, channels and consumers. When it is used up, clients get no more of them.</summary>
+    public required MemoryBudget AmqpObjects { get; init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -52,6 +61,9 @@ public sealed record NodeBudgets(
             Waiting,
             Queues,
             Exchanges,
+            AmqpPublishes,
+            AmqpTemporary,
+            AmqpObjects,
         ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
@@ -74,6 +86,9 @@ public sealed record NodeBudgets(
             new MemoryBudget("exchanges", memoryBytes / 8)
         )
         {
+            AmqpPublishes = new("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
+            AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
+            AmqpObjects = new("AMQP objects", memoryBytes / 6),
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Clamp(memoryBytes / 4 / BudgetedWait.PartitionBytes, 100_000, 4_000_000),
         };

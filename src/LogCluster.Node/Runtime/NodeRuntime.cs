@@ -2,7 +2,6 @@ using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
-using LogCluster.Security.Sasl;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Node.Runtime;
@@ -35,11 +34,11 @@ public sealed record NodeRuntime(
     public Random OwnRandom() => new(Random.Next());
 
     /// <summary>Accepts connections whose requests <paramref name="processor"/> handles. The caller adds listeners, and stops it.</summary>
-    public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits, ISaslFraming? logins = null) =>
+    public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits) =>
         new(Network, processor, limits, Time, Logging.Of(LogArea.Network), reason =>
             Failures.Report(FailureDomain.Request, "from a client", reason)
         )
         {
-            GuardOf = (listener, channel) => Authentication.GuardOf(listener, channel, logins),
+            GuardOf = Authentication.GuardOf,
         };
 }

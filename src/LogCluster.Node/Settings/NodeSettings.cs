@@ -35,6 +35,9 @@ public sealed record NodeSettings(
     /// <summary>The listener on which brokers reach each other.</summary>
     public string InterBrokerListener { get; private init; } = "";
 
+    /// <summary>The addresses for AMQP clients. Each has the name, and so the TLS and the users, of one of the listeners.</summary>
+    public IReadOnlyList<ListenerSpec> AmqpListeners { get; private init; } = [];
+
     /// <summary><c>logcluster.journal.bytes.max</c></summary>
     public long JournalBytesMax { get; private init; }
 
@@ -191,6 +194,7 @@ public sealed record NodeSettings(
         )
         {
             KeepsMetadataApart = isApart,
+            AmqpListeners = isBroker ? ParseAmqpListeners(config, listeners) : [],
             Protocols = ListenerRules.ReadProtocols(config),
             HostName = config.HostName,
             PortForwarders = config.PortForwarders,
@@ -200,6 +204,18 @@ public sealed record NodeSettings(
             BaseDirectory = baseDirectory,
         };
         return ListenerRules.FaultOf(settings, config) is { } misfit ? throw new BrokerConfigurationException(misfit) : settings;
+    }
+
+    private static IReadOnlyList<ListenerSpec> ParseAmqpListeners(NodeConfig config, List<ListenerSpec> listeners)
+    {
+        var names = listeners.ConvertAll(listener => listener.Name);
+        var specs = Parse(config, "amqp.listeners");
+        if (specs.FirstOrDefault(spec => !names.Contains(spec.Name)) is { } unknown)
+            throw new BrokerConfigurationException(
+                $"amqp.listeners has the name {unknown.Name}, but must name the listener whose TLS and users it shares: "
+                    + $"{string.Join(" or ", names)}."
+            );
+        return specs;
     }
 
     private static IReadOnlyList<ListenerSpec> Parse(NodeConfig config, string key) =>

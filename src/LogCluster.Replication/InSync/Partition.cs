@@ -93,7 +93,7 @@ public sealed class Partition
     /// <summary>
     /// False while this replica leads and no other one in sync has fetched for a while: this node may be cut off, and another may lead.
     /// </summary>
-    internal bool HasFollowerContact
+    public bool HasFollowerContact
     {
         get
         {

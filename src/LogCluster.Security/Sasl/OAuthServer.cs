@@ -40,7 +40,15 @@ public sealed class OAuthServer(SecuritySettings settings, TimeProvider time)
             || Array.Find(fields, field => field.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)) is not { } bearer
         )
             throw SaslNames.Malformed();
-        var (token, keyId) = await LoginThreads.RunAsync(() => Parse(bearer[Scheme.Length..].Trim()));
+        var identity = await IdentifyAsync(bearer[Scheme.Length..].Trim());
+        SaslNames.RefuseImpersonation(authorizationId, $"a={SaslNames.Escape(identity.Principal.Name)}");
+        return new SaslStep.Success("", identity);
+    }
+
+    /// <summary>Checks a token, and returns its user. Throws <see cref="LoginException"/>.</summary>
+    internal async Task<Identity> IdentifyAsync(string text)
+    {
+        var (token, keyId) = await LoginThreads.RunAsync(() => Parse(text));
         var rules = _rules.Clone();
         rules.IssuerSigningKeys = await _keys.FindAsync(keyId);
         var result = await LoginThreads.RunAsync(() => _handler.ValidateTokenAsync(token, rules)).Unwrap();
@@ -48,9 +56,8 @@ public sealed class OAuthServer(SecuritySettings settings, TimeProvider time)
             throw new LoginException($"The token {FaultOf(result.Exception)}.");
         if (!token.TryGetPayloadValue<string>(_subjectClaim, out var user) || string.IsNullOrWhiteSpace(user))
             throw new LoginException($"The token lacks the claim {_subjectClaim}.");
-        SaslNames.RefuseImpersonation(authorizationId, $"a={SaslNames.Escape(user)}");
         var expiry = new DateTimeOffset(token.ValidTo.Ticks, TimeSpan.Zero);
-        return new SaslStep.Success("", new Identity(Principal.User(user), expiry > time.GetUtcNow() ? expiry : expiry + rules.ClockSkew));
+        return new(Principal.User(user), expiry > time.GetUtcNow() ? expiry : expiry + rules.ClockSkew);
     }
 
     private static (JsonWebToken Token, string KeyId) Parse(string text)

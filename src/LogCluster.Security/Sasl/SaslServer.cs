@@ -1,4 +1,5 @@
 using LogCluster.Core.Security;
+using LogCluster.Networking;
 using LogCluster.Security.Settings;
 
 namespace LogCluster.Security.Sasl;
@@ -10,6 +11,7 @@ public sealed class SaslServer
 
     private readonly List<ScramServer> _scram = [];
     private PlainServer? _plain;
+    private OAuthServer? _oauth;
 
     /// <summary>
     /// Prepares the mechanisms that the settings enable. Throws <see cref="InvalidDataException"/> with one plain sentence.
@@ -33,6 +35,28 @@ public sealed class SaslServer
         _plain?.Accepts(user, password) == true
         || (await Task.WhenAll(_scram.Select(scram => scram.AcceptsAsync(user, password)))).Contains(true);
 
+    /// <summary>
+    /// Finds the user of a protocol that has only a name and a secret. A JSON Web Token names its user itself, as in RabbitMQ. Throws
+    /// <see cref="LoginException"/>.
+    /// </summary>
+    internal async Task<(Identity Identity, TimeSpan SessionMax)> IdentifyAsync(string user, string secret)
+    {
+        var isToken = secret.StartsWith("eyJ", StringComparison.Ordinal) && secret.AsSpan().Count('.') == 2;
+        if (isToken && _oauth is not null)
+            return (await _oauth.IdentifyAsync(secret), SessionMaxOf(SaslNames.OAuthBearer));
+        if (_plain?.Accepts(user, secret) == true)
+            return (new(Principal.User(user)), SessionMaxOf(SaslNames.Plain));
+        foreach (var scram in _scram)
+        {
+            if (await scram.AcceptsAsync(user, secret))
+                return (scram.IdentityOf(user), SessionMaxOf(scram.Name));
+        }
+
+        throw SaslNames.WrongPassword(user, Knows(user));
+    }
+
+    private TimeSpan SessionMaxOf(string mechanism) => Offers.First(offer => offer.Name == mechanism).SessionMax;
+
     private SaslOffer Add(string name, SecuritySettings settings, IScramAccounts accounts, TimeProvider time)
     {
         settings.RefuseJavaClasses();
@@ -41,7 +65,8 @@ public sealed class SaslServer
         {
             case SaslNames.OAuthBearer:
                 RefuseForeignTokenRules(settings);
-                return new(name, new OAuthServer(settings, time).RespondAsync, sessionMax);
+                _oauth = new OAuthServer(settings, time);
+                return new(name, _oauth.RespondAsync, sessionMax);
             case SaslNames.Plain:
                 _plain = new PlainServer(settings);
                 return new(name, _plain.RespondAsync, sessionMax);

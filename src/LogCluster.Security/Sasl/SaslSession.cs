@@ -26,9 +26,6 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
     private long _startedAt;
     private TimeSpan? _lifetime;
 
-    /// <summary>Null for the frames of Kafka.</summary>
-    public ISaslFraming? Framing { get; init; }
-
     /// <summary>The user that has logged in; null before the first login.</summary>
     public Identity? Identity { get; private set; }
 
@@ -42,8 +39,6 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
     public ValueTask<GuardReply?> InspectAsync(ReadOnlyMemory<byte> frame)
     {
         Invariant.Check(Refusal is null);
-        if (Framing is not null)
-            return Identity is null ? ReadMessageAsync(Framing, frame) : new(RefuseIfExpired(Identity));
         if (_next is not null)
             return _isBare ? AnswerAsync(header: null, frame) : ReadMessageAsync(frame);
         if (Identity is not null && _lifetime is null)
@@ -52,7 +47,7 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
         if (key == ApiKey.SaslHandshake)
             return new(ShakeHands(frame));
         if (Identity is not null)
-            return new(RefuseIfExpired(Identity));
+            return new(time.GetElapsedTime(_startedAt) < _lifetime ? null : Refuse($"The session of {Identity.Principal} has expired."));
         _versionRequests++;
         return new(
             key == ApiKey.ApiVersions && _versionRequests <= VersionRequestsMax
@@ -61,18 +56,35 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
         );
     }
 
-    private GuardReply? RefuseIfExpired(Identity identity) =>
-        time.GetElapsedTime(_startedAt) >= _lifetime ? Refuse($"The session of {identity.Principal} has expired.") : null;
+    /// <summary>Whether the time of the last login is over. From any thread.</summary>
+    public bool HasExpired => time.GetElapsedTime(_startedAt) >= _lifetime;
 
-    private ValueTask<GuardReply?> ReadMessageAsync(ISaslFraming framing, ReadOnlyMemory<byte> frame)
+    /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
+    public async Task<LoginOutcome> LogInAsync(string user, string secret)
     {
-        if (framing.Read(frame) is not var (mechanism, message))
-            return new(Refuse("The client sent a request without a login."));
-        _offer ??= server.Offers.FirstOrDefault(offer => offer.Name == mechanism);
-        _next ??= _offer?.First;
-        return _offer is null
-            ? new(Refuse("The client asks for a mechanism that is not enabled.", framing.WriteRefusal()))
-            : AnswerAsync(header: null, message);
+        Invariant.Check(Refusal is null);
+        try
+        {
+            var (identity, sessionMax) = await server.IdentifyAsync(user, secret);
+            if (identity.ExpiresAt is null && !await guesses.TryWaitAsync(host, user, isWrong: false))
+                return Withhold(user);
+            Begin(identity, sessionMax);
+            return LoginOutcome.Admitted;
+        }
+        catch (LoginException e)
+        {
+            RefusedUser = e.Guess is { IsKnown: true } ? user : null;
+            if (e.Guess is not null && !await guesses.TryWaitAsync(host, user, isWrong: true))
+                return Withhold(RefusedUser);
+            Refusal = e.Message;
+            return LoginOutcome.Refused;
+        }
+
+        LoginOutcome Withhold(string? knownUser)
+        {
+            TurnAway(knownUser);
+            return LoginOutcome.Withheld;
+        }
     }
 
     private GuardReply ShakeHands(ReadOnlyMemory<byte> frame)
@@ -117,8 +129,6 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
             var answer = Encoding.UTF8.GetBytes(step.Answer);
             if (header is not null)
                 return new(Write(header, new SaslAuthenticateResponse { AuthBytes = answer, SessionLifetimeMs = lifetimeMs }));
-            if (Framing is not null)
-                return new(Framing.Write(answer, isLoggedIn: Identity is not null));
             var bare = Frame.Begin();
             bare.WriteRaw(answer);
             return new(bare);
@@ -137,7 +147,7 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
                 ErrorCode = ErrorCode.SaslAuthenticationFailed,
                 ErrorMessage = "Authentication failed: the credentials are not valid.",
             };
-            return Refuse($"{_offer.Name}: {e.Message}", header is null ? Framing?.WriteRefusal() : Write(header, response));
+            return Refuse($"{_offer.Name}: {e.Message}", header is null ? null : Write(header, response));
         }
     }
 

@@ -31,6 +31,10 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         return ScramCredential.Of(mechanism, mechanism.SaltPassword(password, salt, iterations), salt, iterations);
     }
 
+    internal string Name => mechanism.Name;
+
+    internal Identity IdentityOf(string user) => new(Principal.User(user)) { IsDeleted = () => !Knows(user) };
+
     public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
 
     /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential.</summary>
@@ -95,7 +99,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         }
 
         if (!isToken && accounts.FindUser(name, mechanism) is { } credential)
-            return (credential, new Identity(Principal.User(name)) { IsDeleted = () => !Knows(name) });
+            return (credential, IdentityOf(name));
         // A real token has a fresh salt for each login.
         return (isToken ? DecoyWith(RandomNumberGenerator.GetBytes(32)) : DecoyFor(name), null);
     }

@@ -9,6 +9,8 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public const int ControllerPortOffset = 100;
     public const int ConsolePortOffset = 200;
+    public const int AmqpPortOffset = 5672 - 9092;
+    public const string AmqpKey = "amqp.listeners";
     public const int PortMax = ushort.MaxValue - ConsolePortOffset - NodeCountMax;
 
     public string Directory => Path.GetFullPath(GivenDirectory ?? (NodeCount == 1 ? "data" : "data/cluster"));
@@ -17,7 +19,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string Advice =>
         $"""
-            {ConsoleAdvice}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
+            {ConsoleAdvice}{AmqpAdvice}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
               echo 'hello, world' | kcat -b localhost:{Port} -P -t greetings
               kcat -b localhost:{Port} -C -t greetings -o beginning -e
             """;
@@ -26,10 +28,16 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public string? HttpListener { get; init; }
 
     /// <summary>The settings that override the user's, because nodes cannot share them.</summary>
-    public string[] OverridesOf(int id) =>
-        HttpListener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(HttpListener.AsSpan(colon + 1), out var port) && port > 0
-            ? [$"logcluster.http.listener={HttpListener[..colon]}:{port + id - 1}"]
-            : [];
+    public string[] OverridesOf(int id) => [.. Moved("logcluster.http.listener", HttpListener, id), .. Moved(AmqpKey, AmqpListener, id)];
+
+    /// <summary><c>amqp.listeners</c> as the user gave it. It moves like <see cref="HttpListener"/>.</summary>
+    public string? AmqpListener { get; init; }
+
+    /// <summary>The nodes that have the usual AMQP listener.</summary>
+    public IReadOnlyList<int> AmqpIds { get; init; } = [];
+
+    private string AmqpAdvice =>
+        AmqpIds is [var first, ..] ? $"RabbitMQ's clients connect to amqp://guest:guest@localhost:{AmqpPortOf(first)}\n" : "";
 
     /// <summary>False if the user has chosen another listener for the console, or none.</summary>
     public bool HasUsualConsole { get; init; } = true;
@@ -42,19 +50,22 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
 
+    public int AmqpPortOf(int id) => Port + AmqpPortOffset + id - 1;
+
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
 
     /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)
-            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id)];
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. AmqpOf(id)];
         var replicas = Math.Min(NodeCount, 3);
         return
         [
             $"node.id={id}",
             $"log.dirs={DataOf(id)}",
             ConsoleOf(id),
+            .. AmqpOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
@@ -77,6 +88,13 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     private static bool HasData(string directory) => File.Exists(Path.Combine(directory, "meta.properties"));
 
     private string ConsoleOf(int id) => $"logcluster.console.listener=127.0.0.1:{Port + ConsolePortOffset + id - 1}";
+
+    private string[] AmqpOf(int id) => AmqpIds.Contains(id) ? [$"{AmqpKey}=PLAINTEXT://127.0.0.1:{AmqpPortOf(id)}"] : [];
+
+    private static string[] Moved(string key, string? listener, int id) =>
+        listener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(listener.AsSpan(colon + 1), out var port) && port > 0
+            ? [$"{key}={listener[..colon]}:{port + id - 1}"]
+            : [];
 
     private string DataOf(int id) => Path.Combine(Directory, $"{id}");
 

@@ -19,15 +19,13 @@ public sealed class SecondProtocolTests : IDisposable
     private const int Rate = 10_000;
 
     private readonly MessageBroker _node = new([.. WithLogins, ("allow.everyone.if.no.acl.found", "true")]) { User = "admin" };
-    private readonly ConnectionServer _server;
     private IFrameChannel _channel = null!;
 
     public SecondProtocolTests()
     {
-        _server = Serve(_node.Broker.Node, _node.Broker.Machine.Time);
-        OnNode(() => Task.FromResult(_server.Listen("SASL_PLAINTEXT", new("", Port))));
+        OnNode(() => Task.FromResult(Serve(_node.Broker.Node, _node.Broker.Machine.Time, new("", Port))));
         Connect();
-        Assert.Equal("None", Call("login PLAIN \0shop\0p"));
+        Assert.Equal("None", Call("login shop p"));
         _node.Create(Worker.Topic);
     }
 
@@ -112,8 +110,7 @@ public sealed class SecondProtocolTests : IDisposable
 
     [Theory]
     [InlineData("put jobs x", "without a login")]
-    [InlineData("login PLAIN \0shop\0wrong", "PLAIN: ")]
-    [InlineData("login MAGIC x", "not enabled")]
+    [InlineData("login shop wrong", "Refused")]
     public void Nothing_passes_without_a_login(string command, string reason)
     {
         Connect();
@@ -149,7 +146,7 @@ public sealed class SecondProtocolTests : IDisposable
             var paused = 0;
             cluster.Run(async () => paused = await cluster.CreateReplicatedAsync("t"));
             var (node, machine) = (cluster.Node(paused), cluster.Machine(paused));
-            var listening = machine.Run(() => Task.FromResult(Serve(node, machine.Time).Listen(node.Addresses[0].Name, new("", Port))));
+            var listening = machine.Run(() => Task.FromResult(Serve(node, machine.Time, new("", Port))));
             cluster.World.RunUntil(listening, TimeSpan.FromMinutes(1), "The second protocol");
             cluster.Run(async () =>
             {
@@ -167,8 +164,7 @@ public sealed class SecondProtocolTests : IDisposable
         {
             using var answers = new ManualResetEventSlim();
             await using var cluster = await ThreadedCluster.StartAsync(3, ("log.dir.failure.timeout.ms", "2000"));
-            var server = Serve(cluster.Node(1), TimeProvider.System);
-            var port = server.Listen(cluster.Node(1).Addresses[0].Name, new(cluster.HostOf(1), 0)).Port;
+            var port = Serve(cluster.Node(1), TimeProvider.System, new(cluster.HostOf(1), 0)).Port;
             try
             {
                 using var channel = await SpeakTextAsync(cluster.OpenChannelAsync(1, port));
@@ -184,16 +180,11 @@ public sealed class SecondProtocolTests : IDisposable
             finally
             {
                 answers.Set();
-                await server.StopAsync();
             }
         }
     }
 
-    public void Dispose()
-    {
-        OnNode(_server.StopAsync);
-        _node.Dispose();
-    }
+    public void Dispose() => _node.Dispose();
 
     private Worker JoinQueue()
     {
@@ -210,8 +201,8 @@ public sealed class SecondProtocolTests : IDisposable
 
     private void Connect() => _node.Broker.Run(async () => _channel = await SpeakTextAsync(_node.Broker.OpenChannelAsync(Port)));
 
-    private static ConnectionServer Serve(BrokerNode node, TimeProvider time) =>
-        node.Services!.Servers.Open(new TextProtocol(node.Services, time), new());
+    private static PeerAddress Serve(BrokerNode node, TimeProvider time, PeerAddress address) =>
+        node.Services!.Listeners.Listen(node.Addresses[0].Name, address, new TextProtocol(node.Services, time), "text");
 
     private static async Task<IFrameChannel> SpeakTextAsync(ValueTask<IFrameChannel> opening)
     {

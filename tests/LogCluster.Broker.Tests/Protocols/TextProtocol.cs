@@ -6,35 +6,39 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
-using LogCluster.Node.Clients;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
-using LogCluster.Security.Sasl;
 
 namespace LogCluster.Broker.Tests.Protocols;
 
 /// <summary>
 /// A second protocol that checks nothing itself. A frame is a line of text, such as "put orders hello". The reply is an error code, or
-/// "None" and what was read. The reply to "take" is pushed, as a broker of queues would do.
+/// "None" and what was read.
 /// </summary>
-internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IClientProtocol
+internal sealed class TextProtocol(NodeServices node, TimeProvider time) : ISessionProtocol
+{
+    public Framing Framing { get; } = new TextFraming();
+
+    public bool PrecedesLogin(PooledBuffer frame) => frame.Span[5..].StartsWith("login "u8);
+
+    public IFrameSession Open(Connection connection) => new TextSession(node, time, connection);
+}
+
+internal sealed class TextSession(NodeServices node, TimeProvider time, Connection connection) : IFrameSession
 {
     private int _epoch;
 
-    public Framing Framing { get; } = new TextFraming();
-
-    public ISaslFraming? Logins { get; } = new TextLogins();
-
-    public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection) => ("text", false);
-
-    public RequestRun Start(PooledBuffer frame, Connection connection)
+    public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
     {
-        var words = TextFraming.Read(frame).Split(' ');
-        var reply = RunAsync(new(connection.Caller, "text", words[0], connection), words).AsTask();
-        return new(new(reply), new(reply));
+        var words = Encoding.UTF8.GetString(frame.Span[5..^1]).Split(' ');
+        while (connection.Mute.IsOn && words is not ["muted"])
+            await Task.Delay(TimeSpan.FromMilliseconds(10), time);
+        await connection.PushAsync(await RunAsync(new(connection.Caller, "text", words[0], connection), words));
     }
 
-    private async ValueTask<WireWriter?> RunAsync(Client client, string[] words)
+    public void OnEnded() { }
+
+    private async ValueTask<WireWriter> RunAsync(Client client, string[] words)
     {
         switch (words)
         {
@@ -54,8 +58,10 @@ internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IClie
             case ["muted"]:
                 return TextFraming.Write($"{client.Connection.Mute.IsOn}");
             case ["take", var group, var topic]:
-                _ = PushAsync(client, group, topic);
-                return null;
+                return TextFraming.Write(await TakeAsync(client, group, topic));
+            case ["login", var user, var password]:
+                await connection.LogInAsync(user, password);
+                return TextFraming.Write(connection.NeedsLogin ? "refused" : "None");
             default:
                 throw new InvalidFrameException($"{words[0]} is no command.");
         }
@@ -79,9 +85,6 @@ internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IClie
         return round[0].Read is { Error: not ErrorCode.None } failed ? $"{failed.Error}" : $"None {round.TotalBytes}";
     }
 
-    private async Task PushAsync(Client client, string group, string topic) =>
-        await client.Connection.PushAsync(TextFraming.Write(await TakeAsync(client, group, topic)));
-
     private async Task<string> TakeAsync(Client client, string group, string topic)
     {
         var (error, round) = node.ShareSessions.Begin(client, group, "text", _epoch);
@@ -94,20 +97,6 @@ internal sealed class TextProtocol(NodeServices node, TimeProvider time) : IClie
         var outcome = round.Outcomes.Single().Single();
         return string.Join(' ', [$"{outcome.Error}", .. outcome.Acquired.Select(range => $"{range.FirstOffset}")]);
     }
-}
-
-/// <summary>A login is "login MECHANISM MESSAGE".</summary>
-internal sealed class TextLogins : ISaslFraming
-{
-    public (string Mechanism, ReadOnlyMemory<byte> Message)? Read(ReadOnlyMemory<byte> frame) =>
-        Encoding.UTF8.GetString(frame.Span[5..^1]).Split(' ') is ["login", var mechanism, var message]
-            ? (mechanism, Encoding.UTF8.GetBytes(message))
-            : null;
-
-    public WireWriter Write(ReadOnlySpan<byte> message, bool isLoggedIn) =>
-        TextFraming.Write(isLoggedIn ? "None" : Encoding.UTF8.GetString(message));
-
-    public WireWriter WriteRefusal() => TextFraming.Write("refused");
 }
 
 /// <summary>Shaped like the framing of AMQP: a type, a size, the payload, and a byte that ends the frame.</summary>

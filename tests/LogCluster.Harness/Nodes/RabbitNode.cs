@@ -9,12 +9,15 @@ namespace LogCluster.Harness.Nodes;
 public sealed class RabbitNode : IAsyncDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("rabbit-").FullName;
+    private readonly string _schedulerOptions;
     private readonly Process _mapper;
     private readonly Process _server;
 
     /// <param name="port">The port of AMQP, for guest/guest. The node also takes the next two.</param>
-    public RabbitNode(string executable, int port)
+    /// <param name="isFrugal">True for one scheduler that never spins, where the speed of RabbitMQ does not matter.</param>
+    public RabbitNode(string executable, int port, bool isFrugal = false)
     {
+        _schedulerOptions = isFrugal ? " +S 1 +sbwt none +sbwtdcpu none +sbwtdio none" : "";
         Port = port;
         _mapper = Start("epmd");
         _server = Start(executable);
@@ -90,7 +93,7 @@ public sealed class RabbitNode : IAsyncDisposable
                     ["RABBITMQ_ENABLED_PLUGINS_FILE"] = $"{_directory}/plugins",
                     ["RABBITMQ_CONFIG_FILE"] = $"{_directory}/rabbitmq",
                     ["RABBITMQ_CONF_ENV_FILE"] = "/dev/null",
-                    ["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-kernel inet_dist_use_interface {127,0,0,1}",
+                    ["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-kernel inet_dist_use_interface {127,0,0,1}" + _schedulerOptions,
                 },
             }
         )!;

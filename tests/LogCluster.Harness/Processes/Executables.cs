@@ -10,6 +10,10 @@ public static class Executables
 
     public static string Logctl { get; } = Find("logctl", "LogCluster.Cli", "logctl");
 
+    /// <summary>The program of another project, in the configuration of this build.</summary>
+    public static string Built(string project, string? name = null) =>
+        Path.Combine(Repository.Root, "artifacts/bin", project, new DirectoryInfo(AppContext.BaseDirectory).Name, name ?? project);
+
     private static string Find(string folder, string project, string name)
     {
         if (Environment.GetEnvironmentVariable("NATIVE_PROGRAMS") is { Length: > 0 } programs)
@@ -17,7 +21,7 @@ public static class Executables
         var published = Path.Combine(Repository.Root, "artifacts", folder, name);
         if (File.Exists(published) && File.GetLastWriteTimeUtc(published) >= NewestSource())
             return published;
-        return Path.Combine(Repository.Root, "artifacts/bin", project, new DirectoryInfo(AppContext.BaseDirectory).Name, name);
+        return Built(project, name);
     }
 
     private static DateTime NewestSource() =>

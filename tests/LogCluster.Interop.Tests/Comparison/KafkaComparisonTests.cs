@@ -20,8 +20,7 @@ public sealed class KafkaComparisonTests
 
     private static async Task CompareAsync(params string[] options)
     {
-        var configuration = new DirectoryInfo(AppContext.BaseDirectory).Name;
-        var program = Path.Combine(Repository.Root, "artifacts/bin/LogCluster.Comparison", configuration, "LogCluster.Comparison");
+        var program = Executables.Built("LogCluster.Comparison");
         var (exitCode, table, errors) = await new Tool(program, [.. options, Executables.Server, KafkaClusterFactAttribute.Directory!])
         {
             TimeLimit = 2 * Wait.LongPatience,

@@ -44,7 +44,7 @@ public sealed class RecipeTests
     [Fact]
     public Task The_recipes_in_CSharp_print_what_arrived()
     {
-        var program = Path.Combine(Repository.Root, "artifacts/bin/Recipes", new DirectoryInfo(AppContext.BaseDirectory).Name, "Recipes");
+        var program = Executables.Built("Recipes");
         return CheckAsync(Outputs.Keys, (recipe, bootstrap) => new Tool(program, recipe, bootstrap));
     }
 

@@ -1,0 +1,184 @@
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Connections;
+using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp;
+
+/// <summary>
+/// The AMQP part of a broker. It does nothing until the first client of the cluster has caused <c>__amqp_topology</c> to be created. From
+/// then on it runs on every broker, because one without a listener may lead queues, too. Thread-safe.
+/// </summary>
+public sealed class AmqpNode : ILinkReceiver
+{
+    private const int UpkeepIntervalMs = 1_000;
+
+    /// <summary>How long a stop waits until the acknowledgements of its clients are stored.</summary>
+    private const int DrainMsMax = 3_000;
+
+    private readonly AmqpContext _node;
+    private readonly NodeLinks _links;
+    private readonly QueueProvisioner _provisioner;
+    private readonly TopologyLeader _leader;
+    private readonly CoordinatorLeadership _leadership;
+    private readonly OwnerTable _owners;
+    private readonly Gateway _gateway;
+    private volatile bool _isRunning;
+    private volatile bool _isDraining;
+
+    /// <param name="router">For the links to other nodes.</param>
+    public AmqpNode(AmqpContext node, LeaderRouter router)
+    {
+        _node = node;
+        _links = new(node, router, this);
+        _provisioner = new(node, _links, router);
+        _leader = new(node, _provisioner);
+        _leadership = new(_leader, _leader, node.Partitions, log => log, node.Time);
+        var topology = new TopologyCopy(node, _links, OnQueueDeleted);
+        _owners = new(topology, _provisioner, _links, node);
+        _gateway = new(node, topology, _links, new(topology, _links, node));
+        Protocol = new AmqpProtocol(node, OpenGatewayAsync);
+    }
+
+    public ISessionProtocol Protocol { get; }
+
+    /// <summary>Follows the metadata, after the partitions have. One call at a time.</summary>
+    /// <param name="touched">The topics that have changed since the last call.</param>
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _leadership.Apply(image, touched);
+        _links.FollowMetadata();
+        if (_isRunning || image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+            return;
+        _isRunning = true;
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _gateway.Topology.RunAsync));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP owners", () => RepeatAsync(StartOwnersAsync)));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
+    }
+
+    /// <summary>A log was created that could not be created before.</summary>
+    public void OnLogRecovered() => _leadership.Refresh();
+
+    /// <summary>Takes a frame of another node's AMQP part. False if that node must begin a new stream.</summary>
+    public bool Receive(ReadOnlyMemory<byte> frame) => _links.Receive(frame);
+
+    /// <summary>Sends the clients to other nodes, and waits a moment for their channels to close.</summary>
+    public async Task DrainAsync()
+    {
+        _isDraining = true;
+        _gateway.Connections.All.ForEach(close => close());
+        for (var endMs = _node.MonotonicMs + DrainMsMax; _gateway.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
+            await _node.PauseAsync(10);
+    }
+
+    public Task StopAsync()
+    {
+        _node.IsStopped = true;
+        _owners.All.ForEach(owner => owner.Stop());
+        _links.Stop();
+        return _leader.StopAsync();
+    }
+
+    void ILinkReceiver.OnMessage(Incoming message)
+    {
+        switch (message.Body)
+        {
+            case QueueUpdate update:
+                _owners.Post(update.Queue, update.Partition, message);
+                break;
+            case QueueInquiry inquiry:
+                _owners.Post(inquiry.Queue, inquiry.Partition, message);
+                break;
+            case QueueAppend append:
+                _owners.Post(append.Queue, 0, message);
+                break;
+            case QueueReport report:
+                (_gateway.Addresses.Find(report.Attachment) as Attachment)?.OnMessage(message);
+                break;
+            case DirectReply reply when _gateway.Addresses.Find(reply.Address) is ReplyConsumer consumer:
+                consumer.OnMessage(message);
+                break;
+            case DirectReply:
+                _links.Respond(message, new QueueCounts());
+                break;
+            default:
+                Serve(message);
+                break;
+        }
+    }
+
+    void ILinkReceiver.OnBreak(NodeId peer, bool isGone)
+    {
+        _owners.All.ForEach(owner => owner.OnBreak(peer, isGone));
+        _gateway.Addresses.All.ForEach(address => address.OnBreak(peer, isGone));
+    }
+
+    private void Serve(Incoming call) =>
+        _node.Spawn(async () =>
+        {
+            try
+            {
+                _links.Respond(
+                    call,
+                    call.Body is QueueGroupChange change ? await _provisioner.ServeAsync(change) : await _leader.ServeAsync(call)
+                );
+            }
+            catch (IOException)
+            {
+                _links.Respond(call, null);
+            }
+        });
+
+    private void OnQueueDeleted(Uuid id)
+    {
+        _owners.Stop(id);
+        _gateway.Writers.Forget(id);
+    }
+
+    private async Task<Gateway?> OpenGatewayAsync() =>
+        await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _gateway;
+
+    /// <summary>Runs some work over all queues after each change that may concern them, and until it returns true.</summary>
+    private async Task RepeatAsync(Func<Task<bool>> work)
+    {
+        for ((object, object, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(UpkeepIntervalMs))
+        {
+            (object, object, long, long) inputs = (
+                _node.Image.Topics,
+                _node.Image.Brokers,
+                _gateway.Topology.AppliedOffset,
+                _owners.EndedCount
+            );
+            if (inputs != done)
+                done = await work() ? inputs : null;
+        }
+    }
+
+    private Task<bool> StartOwnersAsync()
+    {
+        _owners.StartAll();
+        return Task.FromResult(true);
+    }
+
+    /// <summary>The declaration of an exclusive queue may take effect after its connection has given it up, and has ended.</summary>
+    private async Task<bool> TidyAsync()
+    {
+        var orphans = _gateway.Topology.Queues.FindAll(queue =>
+            queue.Record.Node == _node.Self.Value
+            && !queue.Record.Connection.IsZero
+            && _gateway.Connections.Find(queue.Record.Connection) is null
+        );
+        await orphans.Select(queue => _gateway.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
+        return await _leader.TidyAsync() && orphans.Count == 0;
+    }
+}

@@ -1,0 +1,52 @@
+using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Channels;
+
+/// <summary>A consumer, as its channel knows it.</summary>
+/// <param name="prefetch">0 for no limit.</param>
+internal sealed class ChannelConsumer(int id, string tag, AmqpQueue queue, ClientMethod.Consume method, int prefetch)
+{
+    public int Id => id;
+
+    public string Tag => tag;
+
+    public AmqpQueue Queue => queue;
+
+    public bool NoAck { get; } = method.NoAck;
+
+    public int Prefetch => prefetch;
+
+    /// <summary>It gets credit only once it is not new, so no delivery overtakes basic.consume-ok.</summary>
+    public ConsumerStanding Standing { get; set; } = ConsumerStanding.New;
+
+    public int UnsettledCount { get; set; }
+
+    /// <summary>One for each partition of its queue.</summary>
+    public List<Feed> Feeds { get; } = [];
+
+    private bool IsExclusive { get; } = method.Exclusive;
+
+    public QueueUpdate.ConsumerState Describe() =>
+        new()
+        {
+            Id = id,
+            IsExclusive = IsExclusive,
+            Standing = (sbyte)Standing,
+        };
+}
+
+/// <summary>The deliveries of one owner to one consumer. Both figures count from the start of the attachment's epoch.</summary>
+internal sealed class Feed(ChannelConsumer consumer, Attachment attachment)
+{
+    public ChannelConsumer Consumer => consumer;
+
+    public Attachment Attachment => attachment;
+
+    /// <summary>The deliveries that have gone on to the client.</summary>
+    public (long Count, long Bytes) Forwarded { get; set; }
+
+    public (long Count, long Bytes) Granted { get; set; }
+}

@@ -1,0 +1,389 @@
+using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Channels;
+
+/// <summary>
+/// The consuming half of a channel: consumers, prefetch, delivery tags and settlements.
+/// <para>
+/// Each owner gets credit for all the room that a consumer has. Several owners may share that room, under a global prefetch or for a topic
+/// with several partitions. Deliveries that come too early then wait here, in the order of their arrival, so no owner starves. After a
+/// moment they go back to their queues, where other consumers can get them.
+/// </para>
+/// </summary>
+internal sealed class ChannelConsumers(IChannel channel, Session session)
+{
+    /// <summary>The room of a consumer without a prefetch. Its bytes limit it.</summary>
+    private const int UnlimitedRoom = 1 << 16;
+
+    private const int EarlyMsMax = 500;
+
+    /// <summary>How often consumers look for new partitions, in the topics that their queues do not own.</summary>
+    private const int PartitionCheckMs = 5_000;
+
+    private static int CreditBytesMax => Knob.Of(512 << 10);
+
+    private readonly Dictionary<string, ChannelConsumer> _byTag = new(StringComparer.Ordinal);
+
+    /// <summary>By queue, and in the list by partition.</summary>
+    private readonly Dictionary<Uuid, List<Attachment>> _attachments = [];
+
+    private readonly HashSet<Attachment> _touched = [];
+    private readonly HashSet<ChannelConsumer> _needCredit = [];
+    private readonly List<Arrival> _arrivals = [];
+    private int _lastConsumerId;
+    private ulong _lastTag;
+    private int _prefetch;
+    private int _globalPrefetch;
+    private long _partitionCheckAtMs = long.MaxValue;
+
+    /// <summary>The basic.get that waits for a message.</summary>
+    private ClientMethod.Get? _get;
+
+    public UnsettledDeliveries Unsettled { get; } = new();
+
+    /// <summary>When it must be flushed without any other cause, on the monotonic clock.</summary>
+    public long DueMs =>
+        Math.Min(
+            Math.Min(_partitionCheckAtMs, _arrivals is [var first, ..] ? first.AtMs + EarlyMsMax : long.MaxValue),
+            _needCredit.Count > 0 && session.ThrottledUntilMs > Node.MonotonicMs ? session.ThrottledUntilMs : long.MaxValue
+        );
+
+    /// <summary>It waits for an owner, a time, or room in the output.</summary>
+    public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
+
+    private AmqpContext Node => session.Node;
+
+    public bool Has(string tag) => _byTag.ContainsKey(tag);
+
+    /// <summary>As in RabbitMQ, a limit for each consumer counts for later ones, and ends the limit for the channel.</summary>
+    public void SetPrefetch(int count, bool isGlobal)
+    {
+        _globalPrefetch = isGlobal ? count : 0;
+        _prefetch = isGlobal ? _prefetch : count;
+        _needCredit.UnionWith(_byTag.Values);
+    }
+
+    /// <summary>The caller must respond in the same turn.</summary>
+    public async Task ConsumeAsync(AmqpQueue queue, string tag, ClientMethod.Consume method)
+    {
+        var consumer = new ChannelConsumer(++_lastConsumerId, tag, queue, method, _prefetch);
+        session.CountObjects(1);
+        _byTag.Add(tag, consumer);
+        AddFeeds(consumer);
+        await WaitForOwnersAsync(consumer);
+        if (!Has(tag))
+            throw consumer.Feeds[0].Attachment.HasEnded
+                ? session.NotFound("queue", queue.Name)
+                : new(ReplyCode.AccessRefused, $"{queue} in exclusive use");
+        consumer.Standing = ConsumerStanding.Accepted;
+        _needCredit.Add(consumer);
+    }
+
+    public Task CancelAsync(string tag)
+    {
+        if (!_byTag.TryGetValue(tag, out var consumer))
+            return Task.CompletedTask;
+        Remove(consumer);
+        return WaitForOwnersAsync(consumer);
+    }
+
+    /// <summary>Sends the first message of a queue. False if it has none.</summary>
+    public async Task<bool> TryGetAsync(AmqpQueue queue, ClientMethod.Get method)
+    {
+        await session.Waits.UntilClientMayAsync(() => Node.MonotonicMs >= session.ThrottledUntilMs);
+        _get = method;
+        var attachments = AttachmentsOf(queue);
+        var first = (int)(_lastTag % (ulong)attachments.Count);
+        for (var i = 0; i < attachments.Count && _get is not null; i++)
+        {
+            var attachment = attachments[(first + i) % attachments.Count];
+            attachment.AskForOne();
+            await session.Waits.UntilAsync(() => !attachment.WantsOne || attachment.HasEnded, "the leader of a queue");
+            if (attachment.HasEnded && _get is not null)
+                throw session.NotFound("queue", queue.Name);
+        }
+
+        return _get is null;
+    }
+
+    public void Settle(UnsettledDelivery delivery, Settlement outcome)
+    {
+        Unsettled.Remove(delivery);
+        delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome);
+        if (delivery.Consumer is not { } consumer)
+            return;
+        consumer.UnsettledCount--;
+        _needCredit.Add(consumer);
+    }
+
+    /// <summary>Ends all consumers, requeues all that the client holds, and waits until that is stored.</summary>
+    public async Task CloseAsync()
+    {
+        _byTag.Values.ToList().ForEach(Remove);
+        Unsettled.All.ToList().ForEach(delivery => Settle(delivery, Settlement.Requeued));
+        var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
+        attachments.ForEach(attachment => attachment.Leave());
+        _partitionCheckAtMs = long.MaxValue;
+        try
+        {
+            await session.Waits.UntilCleanAsync(() => attachments.TrueForAll(attachment => attachment.IsStored), "the leader of a queue");
+        }
+        finally
+        {
+            attachments.ForEach(attachment => OnDeleted(attachment.Queue));
+        }
+    }
+
+    /// <summary>Forwards the deliveries that have room, and sends the new credit and the settlements to the owners.</summary>
+    public void Flush()
+    {
+        if (_partitionCheckAtMs <= Node.MonotonicMs)
+        {
+            _partitionCheckAtMs = long.MaxValue;
+            _byTag.Values.ToList().ForEach(AddFeeds);
+        }
+
+        ForwardArrivals();
+        while (_arrivals is [var early, ..] && Node.MonotonicMs - early.AtMs >= EarlyMsMax)
+            early.Feed.Attachment.Renew();
+        GrantCredit();
+        if (_touched.Count == 0)
+            return;
+        foreach (var attachment in _touched.ToList())
+        {
+            if (attachment.TryFlush())
+                _touched.Remove(attachment);
+        }
+    }
+
+    public void Touch(Attachment attachment)
+    {
+        if (_touched.Add(attachment))
+            channel.Touch();
+    }
+
+    /// <inheritdoc cref="IChannel.Post"/>
+    public void Post(Action action) => channel.Post(action);
+
+    /// <summary>The attachment of a feed begins a new epoch.</summary>
+    public void Restart(Feed feed)
+    {
+        feed.Forwarded = feed.Granted = default;
+        _arrivals.RemoveAll(arrival => arrival.Feed == feed);
+        _needCredit.Add(feed.Consumer);
+    }
+
+    public void OnReport(Attachment attachment, QueueReport report)
+    {
+        if (report.Deliveries.Count == 0 || channel.HasFailed)
+            return;
+        session.Rights.RequireReading(attachment.Queue);
+        var monotonicMs = Node.MonotonicMs;
+        foreach (var message in report.Deliveries)
+        {
+            if (message.Consumer == 0)
+                SendGot(attachment, message, report);
+            else
+                _arrivals.Add(new(attachment.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs));
+        }
+
+        ForwardArrivals();
+    }
+
+    /// <summary>Forgets a queue. The client may still settle its messages.</summary>
+    public void OnDeleted(AmqpQueue queue)
+    {
+        if (!_attachments.Remove(queue.Id, out var attachments))
+            return;
+        attachments[0].Feeds.Values.ToList().ForEach(feed => Cancel(feed.Consumer));
+        attachments.ForEach(attachment => attachment.End());
+        session.CountObjects(-attachments.Count);
+    }
+
+    /// <summary>Writes basic.deliver with the next tag.</summary>
+    public void Deliver(string consumerTag, bool isRedelivered, AmqpMessage message) =>
+        channel
+            .Method(MethodId.BasicDeliver)
+            .Text(consumerTag)
+            .LongLong(++_lastTag)
+            .Bit(isRedelivered)
+            .Raw(message.Route)
+            .EndWith(message, session.Terms.FrameBytesMax);
+
+    /// <summary>Counts deliveries in the client's quota, and in the figures of the node.</summary>
+    public void Charge(int count, long bytes)
+    {
+        Node.Metrics?.Delivered.Add(count);
+        Node.Traffic.OnFetched(bytes);
+        if (Node.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
+            session.ThrottledUntilMs = Math.Max(session.ThrottledUntilMs, Node.MonotonicMs + pauseMs);
+    }
+
+    private Task WaitForOwnersAsync(ChannelConsumer consumer) =>
+        session.Waits.UntilAsync(() => consumer.Feeds.TrueForAll(feed => feed.Attachment.IsKnown), "the leader of a queue");
+
+    private List<Attachment> AttachmentsOf(AmqpQueue queue)
+    {
+        var attachments = _attachments.GetValueOrDefault(queue.Id) ?? [];
+        for (var count = queue.PartitionCount(Node.Image); attachments.Count < count; )
+        {
+            session.CountObjects(1);
+            attachments.Add(new(queue, attachments.Count, this, session));
+            _attachments[queue.Id] = attachments;
+        }
+
+        return attachments;
+    }
+
+    private void AddFeeds(ChannelConsumer consumer)
+    {
+        foreach (var attachment in AttachmentsOf(consumer.Queue).Skip(consumer.Feeds.Count))
+        {
+            consumer.Feeds.Add(attachment.Feeds[consumer.Id] = new(consumer, attachment));
+            attachment.Renew();
+        }
+
+        if (consumer.Queue is { IsInMemory: false, Record.OwnsTopic: false })
+            _partitionCheckAtMs = Math.Min(_partitionCheckAtMs, Node.MonotonicMs + PartitionCheckMs);
+    }
+
+    /// <summary>Ends a consumer against its will.</summary>
+    public void Cancel(ChannelConsumer consumer)
+    {
+        Remove(consumer);
+        if (consumer.Standing != ConsumerStanding.New && session.Terms.TakesCancels)
+            channel.Method(MethodId.BasicCancel).Text(consumer.Tag).Bit(true).End();
+    }
+
+    private void Remove(ChannelConsumer consumer)
+    {
+        _byTag.Remove(consumer.Tag);
+        session.CountObjects(-1);
+        foreach (var feed in consumer.Feeds)
+        {
+            feed.Attachment.Renew();
+            feed.Attachment.Feeds.Remove(consumer.Id);
+        }
+    }
+
+    private int RoomOf(ChannelConsumer consumer)
+    {
+        if (consumer.Standing == ConsumerStanding.New || session.IsEnding || channel.HasFailed)
+            return 0;
+        var own = consumer.Prefetch == 0 ? UnlimitedRoom : consumer.Prefetch - consumer.UnsettledCount;
+        var shared = _globalPrefetch == 0 ? UnlimitedRoom : _globalPrefetch - Unsettled.PushedCount;
+        return consumer.NoAck ? UnlimitedRoom : Math.Max(0, Math.Min(own, shared));
+    }
+
+    private void ForwardArrivals()
+    {
+        var keptCount = 0;
+        var bytes = 0L;
+        for (var i = 0; i < _arrivals.Count; i++)
+        {
+            var (feed, message, leaderEpoch, _) = _arrivals[i];
+            var consumer = feed.Consumer;
+            if (RoomOf(consumer) == 0)
+            {
+                _arrivals[keptCount++] = _arrivals[i];
+                continue;
+            }
+
+            Deliver(consumer.Tag, message.IsRedelivered, new(message.Content));
+            Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck);
+            feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
+            consumer.Standing = ConsumerStanding.Active;
+            _needCredit.Add(consumer);
+            bytes += message.Content.Length;
+        }
+
+        if (keptCount < _arrivals.Count)
+            Charge(_arrivals.Count - keptCount, bytes);
+        _arrivals.RemoveRange(keptCount, _arrivals.Count - keptCount);
+    }
+
+    private void SendGot(Attachment attachment, QueueReport.DeliveredMessage got, QueueReport report)
+    {
+        var message = new AmqpMessage(got.Content);
+        channel
+            .Method(MethodId.BasicGetOk)
+            .LongLong(++_lastTag)
+            .Bit(got.IsRedelivered)
+            .Raw(message.Route)
+            .Long(report.ReadyCount)
+            .EndWith(message, session.Terms.FrameBytesMax);
+        Track(new(_lastTag, attachment, Consumer: null, got.Offset, report.LeaderEpoch), _get!.NoAck);
+        Charge(1, got.Content.Length);
+        _get = null;
+    }
+
+    private void Track(UnsettledDelivery delivery, bool noAck)
+    {
+        if (noAck)
+        {
+            delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, Settlement.Accepted);
+            return;
+        }
+
+        Unsettled.Add(delivery);
+        delivery.Consumer?.UnsettledCount += 1;
+    }
+
+    /// <summary>A client that does not read, or is above its quota, gets no more bytes. So its messages wait in their queues.</summary>
+    private void GrantCredit()
+    {
+        if (_globalPrefetch > 0)
+            _needCredit.UnionWith(_byTag.Values);
+        if (_needCredit.Count == 0)
+            return;
+        const int BudgetParts = 64;
+        var bytes = Math.Clamp(
+            Math.Min(Node.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
+            1,
+            CreditBytesMax
+        );
+        if (session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs)
+            return;
+        foreach (var consumer in _needCredit.Where(consumer => _byTag.GetValueOrDefault(consumer.Tag) == consumer))
+        {
+            var room = RoomOf(consumer);
+            foreach (var feed in consumer.Feeds)
+            {
+                var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
+                var count = feed.Forwarded.Count + room;
+                // A delivery alone changes no count, and causes no update while enough bytes are left.
+                if (count == feed.Granted.Count && (room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
+                    continue;
+                feed.Granted = (count, feed.Forwarded.Bytes + share);
+                feed.Attachment.Grant(consumer.Id, feed.Granted);
+            }
+        }
+
+        _needCredit.Clear();
+    }
+
+    /// <summary>A delivery that has come from its owner, and has not gone on to the client.</summary>
+    private readonly record struct Arrival(Feed Feed, QueueReport.DeliveredMessage Message, int LeaderEpoch, long AtMs);
+}
+
+/// <summary>A channel, as its parts see it.</summary>
+internal interface IChannel
+{
+    /// <summary>It is about to close with an error.</summary>
+    bool HasFailed { get; }
+
+    FrameWriter Method(MethodId id);
+
+    /// <summary>Has the channel flushed at the end of this turn.</summary>
+    void Touch();
+
+    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> closes the channel. From any thread.</summary>
+    void Post(Action action);
+}

@@ -1,0 +1,156 @@
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Channels;
+
+/// <summary>Declares, deletes and binds exchanges, with RabbitMQ's checks in RabbitMQ's order.</summary>
+internal readonly struct ExchangeMethods(Session session)
+{
+    private const string Kind = "exchange";
+
+    private static readonly (string Name, string Type)[] Standard =
+    [
+        ("amq.direct", "direct"),
+        ("amq.fanout", "fanout"),
+        ("amq.topic", "topic"),
+        ("amq.headers", "headers"),
+        ("amq.match", "headers"),
+    ];
+
+    /// <summary>Creates the exchanges that every virtual host has, for its first connection.</summary>
+    public async Task DeclareStandardAsync()
+    {
+        foreach (var (name, type) in Standard)
+        {
+            if (session.Topology.FindExchange(session.VirtualHost, name) is null)
+                await session.ChangeAsync(
+                    new ExchangeRecord
+                    {
+                        VirtualHost = session.VirtualHost,
+                        Name = name,
+                        Resource = session.ResourceOf(name).Name,
+                        Type = type,
+                        IsDurable = true,
+                    }
+                );
+        }
+    }
+
+    public async Task DeclareAsync(ClientMethod.DeclareExchange method)
+    {
+        if (!method.Passive && IBindingIndex.For(method.Type) is null)
+            throw AmqpException.Precondition($"invalid exchange type '{method.Type}'; there are direct, fanout, topic and headers");
+        var name = NameOf(method.Name);
+        if (method.Passive)
+        {
+            _ = session.FindExchange(name, AclOperation.Describe) ?? throw session.NotFound(Kind, name);
+            return;
+        }
+
+        if (session.Topology.FindExchange(session.VirtualHost, name) is null)
+            await CreateAsync(name, method);
+        else
+            await session.ConfirmKnownAsync();
+        if (session.FindExchange(name, AclOperation.Describe) is not { } current)
+            return;
+        current.RequireSame("type", method.Type, current.Record.Type);
+        current.RequireSame("durable", method.Durable, current.Record.IsDurable);
+        current.RequireSame("auto_delete", method.AutoDelete, current.Record.IsAutoDelete);
+        current.RequireSame("internal", method.Internal, current.Record.IsInternal);
+        current.RequireSame(AmqpExchange.AlternateArgument, method.Arguments);
+    }
+
+    public async Task DeleteAsync(ClientMethod.DeleteExchange method)
+    {
+        var name = NameOf(method.Name);
+        if (Declarations.IsReserved(name))
+            throw new AmqpException(
+                ReplyCode.AccessRefused,
+                $"deletion of system {Destination.Describe(Kind, name, session.VirtualHost)} not allowed"
+            );
+        if (session.FindExchange(name, AclOperation.Delete) is not { } exchange)
+            return;
+        (await session.ChangeAsync(new TopologyRemoval { Id = exchange.Id, IfUnused = method.IfUnused })).ThrowIfRefused();
+        session.Rights.Audit($"deleted {exchange}");
+    }
+
+    /// <summary>Binds or unbinds a queue or an exchange.</summary>
+    public async Task BindAsync(ClientMethod.Bind method)
+    {
+        var targetName = method.IsToQueue ? Declarations.Strip(method.Target) : NameOf(method.Target);
+        var source = session.FindExchange(NameOf(method.Source), AclOperation.Read);
+        Destination? target = method.IsToQueue
+            ? session.FindQueue(targetName, AclOperation.Write)
+            : session.FindExchange(targetName, AclOperation.Write);
+        if (source is null || target is null)
+        {
+            if (method.Unbinds)
+                return;
+            throw source is null ? session.NotFound(Kind, method.Source) : session.NotFound(method.IsToQueue ? "queue" : Kind, targetName);
+        }
+
+        var binding = new BindingRecord
+        {
+            Source = source.Id,
+            Target = target.Id,
+            Key = method.Key,
+            Arguments = method.Arguments.Bytes,
+            Owner = session.Rights.AsOwner,
+        };
+        var known = session.Topology.FindBinding(binding);
+        if (target is AmqpQueue queue && (known is not null || !method.Unbinds))
+            session.Unlocked(queue);
+        if (!method.Unbinds && source.Record.Type == "headers" && !HeaderIndex.IsValid(method.Arguments))
+            throw AmqpException.Precondition("x-match must be all, any, all-with-x or any-with-x");
+        // A binding changes its owner only when the old one has lost its rights. Otherwise anybody could tie it to their own fate.
+        if (method.Unbinds ? known is null : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true)
+        {
+            await session.ConfirmKnownAsync();
+            return;
+        }
+
+        binding.Id = known?.Record.Id ?? default;
+        (await session.ChangeAsync(method.Unbinds ? new TopologyRemoval { Id = binding.Id } : binding)).ThrowIfRefused();
+        session.Rights.Audit(method.Unbinds ? $"unbound {target} from {source}" : $"bound {target} to {source}");
+    }
+
+    private async Task CreateAsync(string name, ClientMethod.DeclareExchange method)
+    {
+        if (Declarations.IsReserved(name))
+            throw Declarations.Reserved(Kind, name);
+        session.FindExchange(name, AclOperation.Describe);
+        session.FindExchange(name, AclOperation.Create);
+        var described = Destination.Describe(Kind, name, session.VirtualHost);
+        if (method.Arguments.Find(AmqpExchange.AlternateArgument) is { } alternate)
+        {
+            session.FindExchange(name, AclOperation.Read);
+            session.FindExchange(
+                alternate.Text ?? throw AmqpException.Precondition($"invalid arg '{alternate.Name}' for {described}: it must be a string"),
+                AclOperation.Write
+            );
+        }
+
+        var record = new ExchangeRecord
+        {
+            VirtualHost = session.VirtualHost,
+            Name = name,
+            Resource = session.ResourceOf(name).Name,
+            Type = method.Type,
+            IsDurable = method.Durable,
+            IsAutoDelete = method.AutoDelete,
+            IsInternal = method.Internal,
+            Arguments = method.Arguments.Bytes,
+            Owner = session.Rights.AsOwner,
+        };
+        (await session.ChangeAsync(record)).ThrowIfRefused();
+        session.Rights.Audit($"declared {described}");
+    }
+
+    private static string NameOf(string given) =>
+        Declarations.Strip(given) is { Length: > 0 } name
+            ? name
+            : throw new AmqpException(ReplyCode.AccessRefused, "operation not permitted on the default exchange");
+}

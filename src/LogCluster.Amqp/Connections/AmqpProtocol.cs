@@ -1,0 +1,70 @@
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Buffers;
+using LogCluster.Networking;
+
+namespace LogCluster.Amqp.Connections;
+
+/// <summary>AMQP 0-9-1 for the listeners of a node.</summary>
+/// <param name="openGateway">Called for each client that has logged in. Null if the node cannot serve it now.</param>
+internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGateway) : ISessionProtocol
+{
+    public Framing Framing { get; } = new AmqpFraming();
+
+    /// <summary>A protocol header, right or wrong, and connection.start-ok.</summary>
+    public bool PrecedesLogin(PooledBuffer frame) =>
+        frame.Span is [not (byte)FrameType.Body, _, _, _, _, _, _, _] or [(byte)FrameType.Method, 0, 0, _, _, _, _, 0, 10, 0, 11, ..];
+
+    public IFrameSession Open(Connection connection) => new Receiver(connection, node, openGateway);
+
+    private sealed class Receiver(Connection connection, AmqpContext node, Func<Task<Gateway?>> openGateway) : IFrameSession
+    {
+        private readonly Handshake _handshake = new(connection, node);
+        private readonly ITimer _deadline = node.Time.CreateTimer(
+            _ => connection.Dispose(),
+            null,
+            node.Config.LoginTimeout,
+            Timeout.InfiniteTimeSpan
+        );
+        private AmqpConnection? _open;
+
+        /// <summary>After a bad frame the others may be cut at the wrong places, so they are dropped.</summary>
+        private bool _isBroken;
+
+        public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
+        {
+            try
+            {
+                if (_open is null)
+                    await ShakeHandsAsync(frame);
+                else if (_isBroken)
+                    await Task.Yield();
+                else
+                    await _open.Reader.ReadAsync(frame);
+            }
+            catch (AmqpException e) when (_open is not null)
+            {
+                _isBroken = true;
+                _open.Reader.Clear();
+                _open.PostClose(e);
+            }
+        }
+
+        public void OnEnded()
+        {
+            _deadline.Dispose();
+            _open?.Reader.Clear();
+            _open?.PostDisconnected();
+        }
+
+        private async Task ShakeHandsAsync(ReadOnlyMemory<byte> frame)
+        {
+            if (await _handshake.ReadAsync(frame) is not { } terms)
+                return;
+            _deadline.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _open = new(await openGateway() ?? throw new IOException("The node cannot serve AMQP now."), connection, terms);
+            await _open.PostOpenAsync();
+        }
+    }
+}

@@ -1,0 +1,220 @@
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Wire;
+
+namespace LogCluster.Amqp.Connections;
+
+/// <summary>
+/// The methods that have arrived for one channel number. They run in their order, and one that waits holds up no other channel.
+/// <code>
+/// closed --channel.open--> open --channel.close, or the end of the connection--> closed
+///                           +--an error--> failed: all is dropped --channel.close-ok--^
+/// </code>
+/// </summary>
+internal sealed class ChannelLine(ushort number, AmqpConnection connection, Session session) : IChannel
+{
+    private readonly Queue<ClientMethod> _methods = new();
+    private OpenChannel? _open;
+    private bool _isRunning;
+    private bool _awaitsCloseOk;
+    private bool _hasNewSettlements;
+
+    /// <summary>The error with which the channel closes, as soon as its running method has ended.</summary>
+    private AmqpException? _failure;
+
+    public ushort Number => number;
+
+    public bool HasFailed => _failure is not null;
+
+    /// <summary>The connection may forget it.</summary>
+    public bool IsClosed => _open is null && !_isRunning && (!_awaitsCloseOk || session.IsEnding);
+
+    /// <summary>It must be flushed in each turn.</summary>
+    public bool HasWork => _open is { Consumers.HasWork: true } || PublishWaitsSinceMs != long.MaxValue;
+
+    /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
+    public long PublishWaitsSinceMs => _open?.Publisher.WaitingSinceMs ?? long.MaxValue;
+
+    public FrameWriter Method(MethodId id) => session.Output.Method(number, id);
+
+    public void Touch() => connection.Touch(this);
+
+    public void Post(Action action) =>
+        session.Strand.Post(() =>
+        {
+            Touch();
+            Guard(action);
+        });
+
+    public void Add(ClientMethod method)
+    {
+        _methods.Enqueue(method);
+        _hasNewSettlements |= method is ClientMethod.Settle;
+        Run();
+    }
+
+    /// <summary>Runs the methods that wait. If the connection is ending, it then closes the channel.</summary>
+    public void Run()
+    {
+        if (_isRunning)
+            return;
+        _isRunning = true;
+        _ = RunAsync();
+    }
+
+    public void Flush()
+    {
+        if (_open is not { } open)
+            return;
+        open.Publisher.Flush();
+        Guard(open.Consumers.Flush);
+        session.Alarm.WakeBy(open.Consumers.DueMs);
+    }
+
+    private void Guard(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (AmqpException e)
+        {
+            Fail(e);
+            Run();
+        }
+    }
+
+    private void Fail(AmqpException reason)
+    {
+        if (reason.ClosesConnection)
+            connection.Close(reason);
+        else
+            _failure ??= reason;
+    }
+
+    private async Task RunAsync()
+    {
+        while (HasFailed || _methods.Count > 0 || (session.IsEnding && _open is not null))
+        {
+            var method = HasFailed || _methods.Count == 0 ? null : _methods.Dequeue();
+            try
+            {
+                await (method is null ? new(CloseAsync()) : ExecuteAsync(method));
+            }
+            catch (AmqpException e)
+            {
+                e.Method = e.Method == MethodId.None ? method?.Id ?? MethodId.None : e.Method;
+                Fail(e);
+            }
+            catch (Exception e)
+            {
+                connection.OnFailure(e);
+            }
+
+            if (method is not null)
+                connection.Release(method);
+            Touch();
+        }
+
+        _isRunning = false;
+        Touch();
+    }
+
+    private async ValueTask ExecuteAsync(ClientMethod method)
+    {
+        if (connection.HasFailed)
+            return;
+        switch (method)
+        {
+            case { Id: MethodId.ChannelClose } when _awaitsCloseOk || _open is not null:
+                await CloseAsync();
+                Method(MethodId.ChannelCloseOk).End();
+                break;
+            case var _ when _awaitsCloseOk:
+                _awaitsCloseOk = method.Id != MethodId.ChannelCloseOk;
+                break;
+            case { Id: MethodId.ChannelOpen } when _open is null:
+                await WaitForTurnAsync(method);
+                session.CountObjects(1);
+                _open = new(this, session);
+                Method(MethodId.ChannelOpenOk).LongBytes([]).End();
+                break;
+            case var _ when _open is null || method.Id == MethodId.ChannelOpen:
+                throw new AmqpException(ReplyCode.ChannelError, _open is null ? "expected 'channel.open'" : "second 'channel.open' seen");
+            case ClientMethod.Settle settle:
+                _open.Settle(settle);
+                break;
+            case ClientMethod.Publish publish:
+                await WaitForTurnAsync(method);
+                await session.WaitForTopologyAsync();
+                _open.Publish(publish);
+                publish.Message = default;
+                break;
+            default:
+                await WaitForTurnAsync(method);
+                await _open.ExecuteAsync(method);
+                break;
+        }
+    }
+
+    private Task WaitForTurnAsync(ClientMethod method) => MayRun(method) ? Task.CompletedTask : WaitLongAsync(method);
+
+    /// <summary>A client may publish without reading, since that adds little to the output.</summary>
+    private bool MayRun(ClientMethod method) =>
+        !session.Connection.Mute.IsOn
+        && (method is ClientMethod.Publish { Mandatory: false } ? !session.Output.IsOverfull : !session.Output.IsFull);
+
+    /// <summary>Settlements overtake the publishes that wait for a quota, or a slow publisher would also be a slow consumer.</summary>
+    private async Task WaitLongAsync(ClientMethod method)
+    {
+        var mayBeOvertaken = method is ClientMethod.Publish && _open is { Publisher.IsTransactional: false };
+        while (!MayRun(method))
+        {
+            await session.Waits.UntilClientMayAsync(() => MayRun(method) || (mayBeOvertaken && _hasNewSettlements));
+            if (mayBeOvertaken && _hasNewSettlements)
+                SettleAhead();
+        }
+    }
+
+    private void SettleAhead()
+    {
+        _hasNewSettlements = false;
+        var settlements = new List<ClientMethod.Settle>();
+        var isBehindOther = false;
+        for (var left = _methods.Count; left > 0; left--)
+        {
+            var method = _methods.Dequeue();
+            isBehindOther |= method is not (ClientMethod.Settle or ClientMethod.Publish);
+            if (method is ClientMethod.Settle settle && !isBehindOther)
+                settlements.Add(settle);
+            else
+                _methods.Enqueue(method);
+        }
+
+        settlements.ForEach(connection.Release);
+        settlements.ForEach(_open!.Settle);
+    }
+
+    private async Task CloseAsync()
+    {
+        var failure = _failure;
+        try
+        {
+            await (_open?.CloseAsync() ?? Task.CompletedTask);
+        }
+        finally
+        {
+            session.CountObjects(_open is null ? 0 : -1);
+            _open = null;
+            _failure = null;
+        }
+
+        if (failure is null)
+            return;
+        _awaitsCloseOk = true;
+        FrameWriter.Close(session.Output.Buffer, number, failure);
+        // Frameworks probe for queues and exchanges.
+        if (failure.Code != ReplyCode.NotFound || failure.Method == MethodId.BasicPublish)
+            session.Log(failure);
+    }
+}

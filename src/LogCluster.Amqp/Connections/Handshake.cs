@@ -1,0 +1,200 @@
+using System.Text;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Amqp.Connections;
+
+/// <summary>
+/// Takes a client from the protocol header to connection.open (section 2.2.4). Any other frame ends the connection with an
+/// <see cref="IOException"/>, so a stranger costs one frame of memory. It runs on the receiving loop.
+/// </summary>
+internal sealed class Handshake(Connection connection, AmqpContext node)
+{
+    /// <summary>RabbitMQ's default user and password.</summary>
+    private const string Guest = "guest";
+
+    private const int HeartbeatSeconds = 60;
+
+    private static readonly string[] Capabilities =
+    [
+        "publisher_confirms",
+        "exchange_exchange_bindings",
+        "basic.nack",
+        "consumer_cancel_notify",
+        "connection.blocked",
+        "authentication_failure_close",
+        "per_consumer_qos",
+        "direct_reply_to",
+    ];
+
+    private SessionTerms _terms = new();
+
+    /// <summary><see cref="MethodId.None"/> stands for the protocol header.</summary>
+    private MethodId _expected;
+
+    private bool HasCertificate => !connection.NeedsLogin && connection.Caller.Principal != Principal.Anonymous;
+
+    /// <summary>Returns the terms after the last frame, which is not answered yet; null before.</summary>
+    public async Task<SessionTerms?> ReadAsync(ReadOnlyMemory<byte> frame)
+    {
+        try
+        {
+            if (_expected == MethodId.None)
+                await StartAsync(frame);
+            else if (ReadMethod(frame) is { } method)
+                return await HandleAsync(method);
+            return null;
+        }
+        catch (AmqpException e)
+        {
+            await SendAsync(buffer => FrameWriter.Close(buffer, channel: 0, e));
+            // A refused login has its own line in the log.
+            throw e.Code == ReplyCode.AccessRefused ? new IOException(e.Message) : new InvalidFrameException(e.ReplyText);
+        }
+    }
+
+    private async Task StartAsync(ReadOnlyMemory<byte> header)
+    {
+        // Old clients name the version 0-9 in this way.
+        if (!header.Span.SequenceEqual(AmqpFraming.ProtocolHeader) && !header.Span.SequenceEqual("AMQP\x01\x01\0\x09"u8))
+        {
+            await SendAsync(buffer => buffer.WriteRaw(AmqpFraming.ProtocolHeader));
+            throw new InvalidFrameException("This address speaks AMQP 0-9-1, but the client does not.");
+        }
+
+        var properties = FieldTable.Of(
+            Field.Of("capabilities", FieldTable.Of(Capabilities.Select(name => Field.Of(name, true)))),
+            Field.Of("cluster_name", "LogCluster"),
+            Field.Of("platform", "LogCluster"),
+            Field.Of("product", node.Config.AmqpServerProduct!),
+            Field.Of("version", node.Config.AmqpServerVersion!)
+        );
+        var mechanisms =
+            connection.NeedsLogin ? "PLAIN AMQPLAIN"
+            : HasCertificate ? "PLAIN AMQPLAIN EXTERNAL"
+            : "PLAIN AMQPLAIN ANONYMOUS";
+        _expected = MethodId.ConnectionStartOk;
+        await SendAsync(buffer =>
+            FrameWriter
+                .Method(buffer, 0, MethodId.ConnectionStart)
+                .Raw([0, 9])
+                .LongBytes(properties.Bytes.Span)
+                .LongBytes(Encoding.ASCII.GetBytes(mechanisms))
+                .LongBytes("en_US"u8)
+                .End()
+        );
+    }
+
+    /// <summary>Null for a heartbeat.</summary>
+    private ClientMethod? ReadMethod(ReadOnlyMemory<byte> frame)
+    {
+        var (type, channel, payload) = AmqpFraming.Open(frame, _terms.FrameBytesMax);
+        if (type == FrameType.Heartbeat && _expected == MethodId.ConnectionOpen)
+            return null;
+        var method = type == FrameType.Method && channel == 0 ? ClientMethod.Read(channel, payload) : null;
+        return method?.Id == _expected ? method : throw new AmqpException(ReplyCode.UnexpectedFrame, $"expected {_expected}");
+    }
+
+    private async Task<SessionTerms?> HandleAsync(ClientMethod method)
+    {
+        switch (method)
+        {
+            case ClientMethod.StartOk start:
+                var capabilities = start.Properties.Find("capabilities")?.Table ?? default;
+                _terms = _terms with
+                {
+                    User = await LogInAsync(start),
+                    TakesCancels = capabilities.Find("consumer_cancel_notify")?.Flag == true,
+                    TakesBlocks = capabilities.Find("connection.blocked")?.Flag == true,
+                };
+                _expected = MethodId.ConnectionTuneOk;
+                await SendAsync(buffer =>
+                    FrameWriter
+                        .Method(buffer, 0, MethodId.ConnectionTune)
+                        .Short(_terms.ChannelsMax)
+                        .Long(_terms.FrameBytesMax)
+                        .Short(HeartbeatSeconds)
+                        .End()
+                );
+                return null;
+            case ClientMethod.TuneOk tune:
+                if (
+                    tune
+                    is not {
+                        FrameMax: 0 or (>= AmqpFraming.FrameBytesMin and <= AmqpFraming.FrameBytesMax),
+                        ChannelMax: <= SessionTerms.ChannelsMaxOffered
+                    }
+                )
+                    throw new AmqpException(ReplyCode.NotAllowed, "frame_max or channel_max is outside of what the node has offered")
+                    {
+                        Method = method.Id,
+                    };
+                _terms = _terms with
+                {
+                    FrameBytesMax = tune.FrameMax == 0 ? _terms.FrameBytesMax : (int)tune.FrameMax,
+                    ChannelsMax = tune.ChannelMax == 0 ? _terms.ChannelsMax : tune.ChannelMax,
+                    HeartbeatMs = tune.HeartbeatSeconds * 1_000,
+                };
+                _expected = MethodId.ConnectionOpen;
+                return null;
+            default:
+                var name = ((ClientMethod.OpenConnection)method).VirtualHost;
+                return node.Config.AmqpVirtualHosts.Contains(name, StringComparer.Ordinal)
+                    ? _terms with
+                    {
+                        VirtualHost = name,
+                    }
+                    : throw new AmqpException(ReplyCode.NotAllowed, $"vhost {name} not found in amqp.virtual.hosts") { Method = method.Id };
+        }
+    }
+
+    /// <summary>Returns the name of the user. A listener without users takes only guest, so no password seems to protect it.</summary>
+    private async Task<string> LogInAsync(ClientMethod.StartOk start)
+    {
+        var credentials = CredentialsOf(start);
+        var outcome = credentials is var (user, secret) ? await connection.LogInAsync(user, secret) : LoginOutcome.NotRequired;
+        if (outcome == LoginOutcome.Admitted || (outcome == LoginOutcome.NotRequired && credentials == (Guest, Guest)))
+            return connection.Caller.Principal == Principal.Anonymous ? Guest : connection.Caller.Principal.Name;
+        if (outcome == LoginOutcome.Withheld)
+            throw new IOException(GuessThrottle.Refusal);
+        if (outcome == LoginOutcome.NotRequired)
+        {
+            var reason = credentials is null
+                ? "The AMQP client uses a mechanism that is not offered, or is malformed."
+                : "The listener has no users, so an AMQP client must log in as guest.";
+            node.Runtime.Authentication.ReportRefusal(connection.Listener, connection.Remote, reason);
+        }
+
+        throw new AmqpException(
+            ReplyCode.AccessRefused,
+            $"Login was refused using authentication mechanism {start.Mechanism}. The log of the node says why."
+        );
+    }
+
+    private (string User, string Secret)? CredentialsOf(ClientMethod.StartOk start) =>
+        start.Mechanism switch
+        {
+            "PLAIN"
+                when Encoding.UTF8.GetString(start.Response).Split('\0', 4) is [var actor, var user, var secret]
+                    && (actor == "" || actor == user) => (user, secret),
+            "AMQPLAIN"
+                when FieldTable.Checked(start.Response) is var table
+                    && table.Find("LOGIN")?.Text is { } user
+                    && table.Find("PASSWORD")?.Text is { } secret => (user, secret),
+            "EXTERNAL" when HasCertificate => (Guest, Guest),
+            "ANONYMOUS" when !connection.NeedsLogin => (Guest, Guest),
+            _ => null,
+        };
+
+    private async Task SendAsync(Action<WireWriter> write)
+    {
+        var buffer = new WireWriter();
+        write(buffer);
+        await connection.PushAsync(buffer);
+    }
+}

@@ -1,0 +1,152 @@
+using System.Text;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Wire;
+using LogCluster.Networking;
+
+namespace LogCluster.Amqp.Connections;
+
+/// <summary>
+/// Turns the frames of an open connection into methods, and joins each publish with its content. It runs on the receiving loop, which it
+/// holds up at the limits of the <see cref="Inflow"/>. After an <see cref="AmqpException"/> it must be cleared.
+/// </summary>
+/// <param name="post">Takes each method, with its memory.</param>
+internal sealed class MethodReader(Session session, Action<ClientMethod> post)
+{
+    /// <summary>A body has its memory from its announcement on, so it must arrive within this time.</summary>
+    private const int ContentMsMax = 60_000;
+
+    /// <summary>The same while other publishers wait for that memory.</summary>
+    private const int ContentMsMaxWhenShort = 5_000;
+
+    private readonly Dictionary<ushort, Content> _incomplete = [];
+    private long _incompleteBytes;
+    private long _incompleteSinceMs = long.MaxValue;
+    private bool _hasHeard;
+
+    /// <summary>When a message that is arriving is overdue, on the monotonic clock. From any thread.</summary>
+    public long ContentDueMs =>
+        Volatile.Read(ref _incompleteSinceMs) is not long.MaxValue and var sinceMs
+            ? sinceMs + (session.Inflow.Budget.AwaitedBytes > 0 ? ContentMsMaxWhenShort : ContentMsMax)
+            : long.MaxValue;
+
+    /// <summary>Whether a frame has come since the last call. From any thread.</summary>
+    public bool TakeHeard() => Interlocked.Exchange(ref _hasHeard, false);
+
+    public ValueTask ReadAsync(ReadOnlyMemory<byte> frame)
+    {
+        Volatile.Write(ref _hasHeard, true);
+        var (type, channel, payload) = AmqpFraming.Open(frame, session.Terms.FrameBytesMax);
+        var content = _incomplete.GetValueOrDefault(channel);
+        switch (type)
+        {
+            case FrameType.Heartbeat when channel == 0:
+                return default;
+            case FrameType.Method when content is null:
+                return ReadMethodAsync(channel, payload);
+            case FrameType.Header when content is { Bytes: null } && new FieldReader(payload).Short() == FrameWriter.BasicClass:
+                return ReadHeaderAsync(content, payload);
+            case FrameType.Body when content is { Bytes: not null }:
+                ReadBody(content, payload.Span);
+                return default;
+            default:
+                throw new AmqpException(ReplyCode.UnexpectedFrame, $"a frame of the type {type} is out of place on channel {channel}")
+                {
+                    Method = content?.Method.Id ?? MethodId.None,
+                };
+        }
+    }
+
+    /// <summary>Drops the messages that are incomplete.</summary>
+    public void Clear()
+    {
+        session.Inflow.Budget.Release(_incompleteBytes);
+        _incompleteBytes = 0;
+        _incomplete.Clear();
+        Volatile.Write(ref _incompleteSinceMs, long.MaxValue);
+    }
+
+    private async ValueTask ReadMethodAsync(ushort channel, ReadOnlyMemory<byte> payload)
+    {
+        var method = ClientMethod.Read(channel, payload);
+        if (method is ClientMethod.Publish publish)
+        {
+            if (channel == 0 || _incomplete.Count >= session.Terms.ChannelsMax)
+                throw new AmqpException(ReplyCode.ChannelError, "expected 'channel.open'") { Method = method.Id };
+            // Between the id with the reserved field, and the flags.
+            _incomplete.Add(channel, new(publish, payload[6..^1].ToArray()));
+            return;
+        }
+
+        if (method is ClientMethod.UpdateSecret update)
+        {
+            var outcome = await session.Connection.LogInAsync(session.Terms.User, Encoding.UTF8.GetString(update.Secret));
+            if (outcome is LoginOutcome.Refused or LoginOutcome.Withheld)
+                throw new AmqpException(ReplyCode.NotAllowed, "the new secret is refused") { Method = method.Id };
+        }
+
+        await session.Inflow.AdmitMethodAsync(method.MemoryBytes);
+        post(method);
+    }
+
+    private async ValueTask ReadHeaderAsync(Content content, ReadOnlyMemory<byte> payload)
+    {
+        var reader = new FieldReader(payload);
+        reader.Take(2 * sizeof(short));
+        content.MissingBytes = content.Method.BodyBytes = reader.LongLong();
+        var properties = new MessageProperties(reader.Rest);
+        properties.Check();
+        var bodyBytes = content.IsKept ? (int)content.MissingBytes : 0;
+        var memoryBytes = AmqpMessage.MemoryBytesOf(content.Route.Length + sizeof(int) + properties.Bytes.Length + bodyBytes);
+        if (_incompleteBytes > 2L * AmqpMessage.BodyBytesMax)
+            throw new AmqpException(ReplyCode.ResourceError, "the connection has begun too many large messages at once");
+        await session.Inflow.AdmitMessageAsync(memoryBytes, _incompleteBytes);
+        _incompleteBytes += memoryBytes;
+        content.Bytes = AmqpMessage.Allocate(content.Route, properties.Bytes.Span, bodyBytes);
+        if (_incompleteBytes > AmqpFraming.FrameBytesMin && _incompleteSinceMs == long.MaxValue)
+        {
+            content.IsTimed = true;
+            Volatile.Write(ref _incompleteSinceMs, session.Node.MonotonicMs);
+            session.Strand.Wake();
+        }
+
+        ReadBody(content, []);
+    }
+
+    private void ReadBody(Content content, ReadOnlySpan<byte> piece)
+    {
+        if ((ulong)piece.Length > content.MissingBytes)
+            throw new AmqpException(ReplyCode.FrameError, "a body is longer than its header says") { Method = content.Method.Id };
+        if (content.IsKept)
+            piece.CopyTo(content.Bytes.AsSpan(^(int)content.MissingBytes));
+        content.MissingBytes -= (ulong)piece.Length;
+        if (content.MissingBytes > 0)
+            return;
+        content.Method.Message = new(content.Bytes);
+        _incomplete.Remove(content.Method.Channel);
+        _incompleteBytes -= content.Method.Message.MemoryBytes;
+        if (content.IsTimed)
+            TimeNext();
+        post(content.Method);
+    }
+
+    /// <summary>The clock runs for one message at a time, and passes to the largest one that is left.</summary>
+    private void TimeNext()
+    {
+        var next = _incompleteBytes > 0 ? _incomplete.Values.MaxBy(content => content.Bytes?.Length ?? 0) : null;
+        next?.IsTimed = true;
+        Volatile.Write(ref _incompleteSinceMs, next is null ? long.MaxValue : session.Node.MonotonicMs);
+    }
+
+    private sealed record Content(ClientMethod.Publish Method, byte[] Route)
+    {
+        /// <summary>The message; null until its header has come.</summary>
+        public byte[]? Bytes { get; set; }
+
+        public ulong MissingBytes { get; set; }
+
+        public bool IsTimed { get; set; }
+
+        /// <summary>A body that is too large is read and dropped, since it costs only its channel.</summary>
+        public bool IsKept => Method.BodyBytes <= AmqpMessage.BodyBytesMax;
+    }
+}

@@ -1,0 +1,55 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Owners;
+
+/// <summary>A channel of any node, as the owner of a queue knows it.</summary>
+internal sealed class AttachedChannel(Uuid id, NodeId node)
+{
+    public Uuid Id => id;
+
+    public NodeId Node => node;
+
+    public int Epoch { get; set; }
+
+    /// <summary>The serial number of its last update.</summary>
+    public long Serial { get; set; }
+
+    /// <summary>The offsets that it has got and has not settled.</summary>
+    public HashSet<long> Held { get; } = [];
+
+    public Dictionary<int, QueueConsumer> Consumers { get; } = [];
+
+    /// <summary>The report that is being filled, and the size of its messages.</summary>
+    public (QueueReport? Report, int Bytes) Open { get; set; }
+}
+
+/// <summary>A consumer, as the owner of a queue knows it. Credit and deliveries count from the start of its channel's epoch.</summary>
+internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExclusive)
+{
+    public int Id => id;
+
+    public AttachedChannel Channel => channel;
+
+    public bool IsExclusive => isExclusive;
+
+    public (long Count, long Bytes) Limit { get; set; }
+
+    public (long Count, long Bytes) Sent { get; set; }
+
+    public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
+
+    /// <summary>Its place among those that take turns.</summary>
+    public LinkedListNode<QueueConsumer> Turn => field ??= new(this);
+}
+
+/// <summary>A new owner takes the consumers in this order, so that a fail-over takes no right from any. The numbers travel.</summary>
+internal enum ConsumerStanding : sbyte
+{
+    /// <summary>It has got messages.</summary>
+    Active,
+
+    /// <summary>An owner has accepted it.</summary>
+    Accepted,
+    New,
+}

@@ -1,0 +1,68 @@
+namespace LogCluster.Amqp.Owners;
+
+/// <summary>
+/// Decides which consumer of a queue gets the next message. They take turns, as in RabbitMQ: one without credit at its turn leaves the
+/// line, and joins its end when it has credit again. Not thread-safe.
+/// </summary>
+/// <param name="hasSingleActive">Only the oldest consumer gets messages.</param>
+internal sealed class ConsumerTurns(bool hasSingleActive)
+{
+    private readonly List<QueueConsumer> _byAge = [];
+    private readonly LinkedList<QueueConsumer> _line = [];
+
+    public int Count => _byAge.Count;
+
+    /// <summary>False if it or another consumer wants the queue alone.</summary>
+    public bool TryAdd(QueueConsumer consumer)
+    {
+        if (_byAge is [{ IsExclusive: true }] || (consumer.IsExclusive && (hasSingleActive || Count > 0)))
+            return false;
+        _byAge.Add(consumer);
+        Line(consumer);
+        return true;
+    }
+
+    public void Remove(QueueConsumer consumer)
+    {
+        _byAge.Remove(consumer);
+        consumer.Turn.List?.Remove(consumer.Turn);
+        if (hasSingleActive && Count > 0)
+            Line(_byAge[0]);
+    }
+
+    /// <summary>Puts a consumer into the line, unless it is there.</summary>
+    public void Line(QueueConsumer consumer)
+    {
+        if (consumer.Turn.List is null && (!hasSingleActive || consumer == _byAge[0]))
+            _line.AddLast(consumer.Turn);
+    }
+
+    /// <summary>The credit of the line, up to these limits.</summary>
+    public (int Count, long Bytes) Demand(int countMax, long bytesMax)
+    {
+        (long Count, long Bytes) sum = default;
+        for (var turn = _line.First; turn is not null && sum.Count < countMax; turn = turn.Next)
+        {
+            if (turn.Value is { HasCredit: true } one)
+                sum = (sum.Count + one.Limit.Count - one.Sent.Count, sum.Bytes + one.Limit.Bytes - one.Sent.Bytes);
+        }
+
+        return ((int)Math.Min(sum.Count, countMax), Math.Min(sum.Bytes, bytesMax));
+    }
+
+    /// <summary>Charges a message to the consumer whose turn it is; null if none has credit.</summary>
+    public QueueConsumer? Next(int messageBytes)
+    {
+        while (_line.First is { Value: var consumer } turn)
+        {
+            _line.Remove(turn);
+            if (!consumer.HasCredit)
+                continue;
+            _line.AddLast(turn);
+            consumer.Sent = (consumer.Sent.Count + 1, consumer.Sent.Bytes + messageBytes);
+            return consumer;
+        }
+
+        return null;
+    }
+}

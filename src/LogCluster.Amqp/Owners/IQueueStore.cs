@@ -1,0 +1,50 @@
+using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
+
+namespace LogCluster.Amqp.Owners;
+
+/// <summary>The messages of one partition of a queue. Only its owner calls it, one call at a time.</summary>
+internal interface IQueueStore
+{
+    /// <summary>A closed store is never repaired: a new owner opens another.</summary>
+    bool IsClosed { get; }
+
+    /// <summary>Channels may hold messages that a former owner has delivered.</summary>
+    bool HadOwner { get; }
+
+    /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
+    int LeaderEpoch { get; }
+
+    /// <summary>False if the store has closed before it was ready.</summary>
+    /// <param name="wake">Called, on any thread, when there may be more messages than the last take has found, or the store closes.</param>
+    Task<bool> OpenAsync(Action wake);
+
+    /// <summary>Counts the messages that wait for a consumer.</summary>
+    long CountReady();
+
+    /// <summary>Adds the first messages that wait. Each is out until it is settled. The last one may exceed the bytes.</summary>
+    void Take(int countMax, long bytesMax, List<StoredMessage> taken);
+
+    /// <summary>Whether the offset still names the message that it named in that epoch.</summary>
+    bool IsSame(long offset, int leaderEpoch);
+
+    /// <summary>Takes a message that a channel has from an earlier delivery.</summary>
+    void Claim(long offset);
+
+    /// <summary>Ends a message or puts it back. It need not be out, and may be done already.</summary>
+    void Settle(long offset, Settlement outcome);
+
+    /// <summary>Drops the messages that wait.</summary>
+    void Purge();
+
+    /// <summary>Completes with true when all changes so far would survive a fail-over. Other calls go on meanwhile.</summary>
+    Task<bool> StoreAsync();
+
+    /// <summary>Does its periodic work. Returns when it has more, on the monotonic clock.</summary>
+    long Maintain();
+
+    void Close();
+}
+
+/// <param name="PublishedMs">On the wall clock.</param>
+internal readonly record struct StoredMessage(long Offset, bool IsRedelivered, long PublishedMs, AmqpMessage Message);

@@ -1,0 +1,70 @@
+using System.Text;
+using System.Text.Unicode;
+using LogCluster.Amqp.Wire;
+using LogCluster.Records;
+
+namespace LogCluster.Amqp.Owners;
+
+/// <summary>
+/// Maps messages to records and back. The body is the value, the routing key is the key, and headers with text or bytes are headers. One
+/// more header has the head of the message, so a consumer of AMQP gets exactly what was published.
+/// </summary>
+internal static class MessageRecords
+{
+    private const string HeadHeader = "amqp.head";
+
+    /// <param name="headers">Room to work in.</param>
+    public static void Append(RecordBatchBuilder batch, AmqpMessage message, long wallClockMs, List<RecordHeader> headers)
+    {
+        headers.Clear();
+        foreach (var field in message.Properties.Headers.Fields)
+        {
+            if (field is { IsTextOrBytes: true, Name: not HeadHeader and var name })
+                headers.Add(new(name, field.Value));
+        }
+
+        headers.Add(new(HeadHeader, message.Head));
+        batch.Append(wallClockMs, message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey), message.Body.Span, headers);
+    }
+
+    /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
+    /// <param name="queue">The routing key of a record whose key cannot be one.</param>
+    public static AmqpMessage ToMessage(in RecordView record, string queue)
+    {
+        foreach (var header in record.Headers)
+        {
+            if (Ascii.Equals(header.KeyUtf8, HeadHeader) && AmqpMessage.TryJoin(header.Value.Span, record.Value.Span) is { } published)
+                return published;
+        }
+
+        var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
+        var properties =
+            record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
+        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
+    }
+
+    /// <summary>Leaves out those that no frame could carry. Of several with one name the last counts, as in Kafka's clients.</summary>
+    private static FieldTable HeadersOf(in RecordView record)
+    {
+        const int FieldOverheadBytes = 6;
+        var fields = new Dictionary<string, Field>(StringComparer.Ordinal);
+        var room = MessageProperties.BytesMax;
+        foreach (var header in record.Headers)
+        {
+            var value = header.Value.Span;
+            var bytes = header.KeyUtf8.Length + value.Length + FieldOverheadBytes;
+            if (bytes > room || !IsShortString(header.KeyUtf8))
+                continue;
+            room -= bytes;
+            var type =
+                header.Value.IsNull ? 'V'
+                : Utf8.IsValid(value) ? 'S'
+                : 'x';
+            fields[header.Key] = new(header.KeyUtf8.ToArray(), type, value.ToArray());
+        }
+
+        return FieldTable.Of(fields.Values);
+    }
+
+    private static bool IsShortString(ReadOnlySpan<byte> text) => text.Length <= byte.MaxValue && Utf8.IsValid(text);
+}

@@ -1,0 +1,273 @@
+using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Owners;
+
+/// <summary>
+/// Hands the messages of one partition of a queue to channels, and knows which channel holds which. It takes updates and collects reports.
+/// Not thread-safe.
+/// <para>
+/// All that it knows of a channel is soft state. After any doubt the channel begins a new epoch, and lists its consumers, the messages
+/// that its client holds, and the settlements that are not stored yet. Whatever else the core had sent was lost on the way, and goes back.
+/// </para>
+/// <para>Invariant: a message is held by at most one channel, and only a held one is out of the store between two calls.</para>
+/// </summary>
+internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext node)
+{
+    /// <summary>A channel keeps its messages for so long after its link broke.</summary>
+    private const int DoubtMs = 10_000;
+
+    private static int DeliveriesPerTurn => Knob.Of(1_024);
+
+    private static int DeliveryTurnBytes => Knob.Of(512 << 10);
+
+    /// <summary>Keeps encoded reports off the heap of large objects.</summary>
+    private static int ReportBytes => Knob.Of(48 << 10);
+
+    private readonly ConsumerTurns _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
+    private readonly Dictionary<Uuid, AttachedChannel> _channels = [];
+    private readonly Dictionary<long, AttachedChannel> _holders = [];
+    private readonly Dictionary<AttachedChannel, long> _doubtEndsMs = [];
+    private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
+    private readonly List<StoredMessage> _taken = [];
+
+    /// <summary>The queue was empty while a consumer had credit. A message that comes then is delivered, however short its TTL.</summary>
+    private bool _hasWaitingConsumer;
+
+    public int ConsumerCount => _turns.Count;
+
+    /// <summary>The channels whose settlements are not being stored yet.</summary>
+    public HashSet<AttachedChannel> Unstored { get; } = [];
+
+    /// <summary>False if the update is out of date.</summary>
+    public bool TryUpdate(NodeId from, QueueUpdate update)
+    {
+        var channel = _channels.GetValueOrDefault(update.Attachment);
+        if (update.State is { } state && update.Epoch > (channel?.Epoch ?? 0))
+        {
+            _channels[update.Attachment] = channel ??= new(update.Attachment, from);
+            BeginEpoch(channel, update, state);
+        }
+        else if (update.Epoch != channel?.Epoch)
+        {
+            ReportTo(new(update.Attachment, from) { Epoch = update.Epoch }).IsLost = true;
+            return false;
+        }
+
+        if (update.State is not null)
+            _doubtEndsMs.Remove(channel);
+        channel.Serial = update.Serial;
+        foreach (var settled in update.Settled)
+        {
+            if (store.IsSame(settled.Offset, settled.LeaderEpoch))
+                Settle(channel, settled.Offset, (Settlement)settled.Outcome);
+        }
+
+        if (update.Settled.Count > 0)
+            Unstored.Add(channel);
+        foreach (var credit in update.Credits)
+        {
+            if (!channel.Consumers.TryGetValue(credit.Consumer, out var consumer))
+                continue;
+            consumer.Limit = (credit.CountMax, credit.BytesMax);
+            if (consumer.HasCredit)
+                _turns.Line(consumer);
+        }
+
+        if (update.IsLast)
+            Drop(channel);
+        return true;
+    }
+
+    /// <summary>Delivers some messages. False if there was nothing to do.</summary>
+    public bool Dispatch()
+    {
+        var (count, bytes) = _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes);
+        if (count > 0)
+            store.Take(count, bytes, _taken);
+        foreach (var message in _taken)
+        {
+            if (!_hasWaitingConsumer && IsExpired(message))
+                store.Settle(message.Offset, Settlement.Rejected);
+            else if (_turns.Next(message.Message.Bytes.Length) is { } consumer)
+                Deliver(consumer.Channel, consumer.Id, message);
+            else
+                store.Settle(message.Offset, Settlement.Unseen);
+        }
+
+        var hasTaken = _taken.Count > 0;
+        _hasWaitingConsumer = count > 0 && !hasTaken;
+        _taken.Clear();
+        return hasTaken;
+    }
+
+    /// <summary>Responds to basic.get. False if it has only dropped an expired message, and must be called again.</summary>
+    public bool TryGet(QueueUpdate request)
+    {
+        if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
+            return true;
+        store.Take(1, long.MaxValue, _taken);
+        StoredMessage? first = _taken is [var only] ? only : null;
+        _taken.Clear();
+        if (first is { } expired && IsExpired(expired))
+        {
+            store.Settle(expired.Offset, Settlement.Rejected);
+            return false;
+        }
+
+        var report = first is { } message ? Deliver(channel, consumer: 0, message) : ReportTo(channel);
+        report.ReadyCount = store.CountReady();
+        return true;
+    }
+
+    public void OnStored(AttachedChannel channel, long serial) => ReportTo(channel).StoredSerial = serial;
+
+    /// <inheritdoc cref="ILinkReceiver.OnBreak"/>
+    public void OnBreak(NodeId peer, bool isGone)
+    {
+        foreach (var channel in _channels.Values.Where(channel => channel.Node == peer).ToList())
+        {
+            if (isGone)
+                Drop(channel);
+            else
+                _doubtEndsMs.TryAdd(channel, node.MonotonicMs + DoubtMs);
+        }
+    }
+
+    /// <summary>Drops the channels that have not come back after a break. Returns when the next one is due.</summary>
+    public long EndDoubts()
+    {
+        if (_doubtEndsMs.Count == 0)
+            return long.MaxValue;
+        foreach (var (channel, _) in _doubtEndsMs.Where(doubt => doubt.Value <= node.MonotonicMs).ToList())
+            Drop(channel);
+        return _doubtEndsMs.Values.DefaultIfEmpty(long.MaxValue).Min();
+    }
+
+    /// <summary>Notifies all channels that this owner ends.</summary>
+    public void Close()
+    {
+        foreach (var channel in _channels.Values)
+        {
+            channel.Open = default;
+            ReportTo(channel).IsLost = true;
+        }
+    }
+
+    public void SendReports(NodeLinks links)
+    {
+        foreach (var (channel, report) in _reports)
+        {
+            channel.Open = default;
+            links.Send(channel.Node, report);
+        }
+
+        _reports.Clear();
+    }
+
+    private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
+    {
+        channel.Epoch = update.Epoch;
+        channel.Open = default;
+        var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
+        foreach (var offset in channel.Held.Except(held.Concat(update.Settled.Select(one => one.Offset))).ToList())
+            Settle(channel, offset, Settlement.Unseen);
+        foreach (var offset in held.Where(offset => !_holders.ContainsKey(offset)))
+        {
+            Hold(channel, offset);
+            store.Claim(offset);
+        }
+
+        foreach (var id in channel.Consumers.Keys.Except(state.Consumers.Select(listed => listed.Id)).ToList())
+        {
+            channel.Consumers.Remove(id, out var gone);
+            _turns.Remove(gone!);
+        }
+
+        // Even an empty report confirms the epoch.
+        var report = ReportTo(channel);
+        foreach (var listed in state.Consumers)
+        {
+            if (channel.Consumers.TryGetValue(listed.Id, out var consumer))
+            {
+                consumer.Limit = consumer.Sent = default;
+                continue;
+            }
+
+            consumer = new(listed.Id, channel, listed.IsExclusive);
+            if (_turns.TryAdd(consumer))
+                channel.Consumers.Add(listed.Id, consumer);
+            else
+                report.Refused.Add(listed.Id);
+        }
+    }
+
+    /// <summary>Only its holder puts a message back. But a late acknowledgement counts, since the work is done.</summary>
+    private void Settle(AttachedChannel channel, long offset, Settlement outcome)
+    {
+        var goesBack = outcome is Settlement.Requeued or Settlement.Unseen;
+        if (goesBack && !channel.Held.Contains(offset))
+            return;
+        if (_holders.Remove(offset, out var holder))
+            holder.Held.Remove(offset);
+        store.Settle(offset, outcome);
+        _hasWaitingConsumer &= !goesBack;
+    }
+
+    private void Drop(AttachedChannel channel)
+    {
+        _channels.Remove(channel.Id);
+        _doubtEndsMs.Remove(channel);
+        foreach (var consumer in channel.Consumers.Values)
+            _turns.Remove(consumer);
+        foreach (var offset in channel.Held.ToList())
+            Settle(channel, offset, node.Rules.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted);
+        ReportTo(channel).IsLost = true;
+    }
+
+    private QueueReport Deliver(AttachedChannel channel, int consumer, in StoredMessage message)
+    {
+        Hold(channel, message.Offset);
+        var report = ReportTo(channel);
+        report.Deliveries.Add(
+            new()
+            {
+                Consumer = consumer,
+                Offset = message.Offset,
+                IsRedelivered = message.IsRedelivered,
+                Content = message.Message.Bytes,
+            }
+        );
+        var bytes = channel.Open.Bytes + message.Message.Bytes.Length;
+        channel.Open = bytes < ReportBytes ? (report, bytes) : default;
+        return report;
+    }
+
+    private void Hold(AttachedChannel channel, long offset)
+    {
+        _holders.Add(offset, channel);
+        channel.Held.Add(offset);
+    }
+
+    private QueueReport ReportTo(AttachedChannel channel)
+    {
+        if (channel.Open.Report is { } open)
+            return open;
+        var report = new QueueReport
+        {
+            Attachment = channel.Id,
+            Epoch = channel.Epoch,
+            LeaderEpoch = store.LeaderEpoch,
+        };
+        channel.Open = (report, 0);
+        _reports.Add((channel, report));
+        return report;
+    }
+
+    private bool IsExpired(in StoredMessage stored) =>
+        stored.Message.Properties.TtlMs is { } ttlMs && node.Runtime.WallClockMs - stored.PublishedMs >= ttlMs;
+}

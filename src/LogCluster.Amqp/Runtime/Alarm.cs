@@ -1,0 +1,37 @@
+using LogCluster.Core;
+
+namespace LogCluster.Amqp.Runtime;
+
+/// <summary>
+/// One timer for all deadlines of a loop. It is touched only for an earlier time, so a busy loop pays nothing. After it has fired, the
+/// loop must name its remaining deadlines again. One thread at a time sets it.
+/// </summary>
+internal sealed class Alarm(TimeProvider time, Action wake)
+{
+    private const long SleepMsMax = 3_600_000;
+
+    private ITimer? _timer;
+    private long _dueMs = long.MaxValue;
+    private bool _isStopped;
+
+    public void WakeBy(long monotonicMs)
+    {
+        if (monotonicMs >= Volatile.Read(ref _dueMs) || _isStopped)
+            return;
+        Volatile.Write(ref _dueMs, monotonicMs);
+        _timer ??= time.CreateTimer(Fire, null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(monotonicMs - time.MonotonicMs(), 1, SleepMsMax)), Timeout.InfiniteTimeSpan);
+    }
+
+    public void Stop()
+    {
+        _isStopped = true;
+        _timer?.Dispose();
+    }
+
+    private void Fire(object? state)
+    {
+        Volatile.Write(ref _dueMs, long.MaxValue);
+        wake();
+    }
+}

@@ -1,0 +1,29 @@
+using System.Diagnostics.Metrics;
+
+namespace LogCluster.Amqp.Runtime;
+
+/// <summary>Counts what the AMQP clients of this node do. Durable queues also have the metrics of topics and share groups.</summary>
+public sealed class AmqpMetrics(Meter meter)
+{
+    public UpDownCounter<long> Connections { get; } =
+        meter.CreateUpDownCounter<long>("logcluster.amqp.connections", null, "Open connections of AMQP clients.");
+
+    public UpDownCounter<long> Blocked { get; } =
+        meter.CreateUpDownCounter<long>(
+            "logcluster.amqp.blocked.connections",
+            null,
+            "AMQP connections whose publishes wait for memory, a disk or replicas."
+        );
+
+    public Counter<long> Published { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.published", null, "Messages that AMQP clients published.");
+
+    public Counter<long> Unroutable { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that no binding led to a queue.");
+
+    public Counter<long> Refused { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take.");
+
+    public Counter<long> Delivered { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages that went to AMQP clients.");
+}

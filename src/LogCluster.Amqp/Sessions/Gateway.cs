@@ -1,0 +1,51 @@
+using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Publishing;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Core;
+
+namespace LogCluster.Amqp.Sessions;
+
+/// <summary>The parts of a node that all its AMQP connections share. Thread-safe.</summary>
+internal sealed record Gateway(AmqpContext Node, TopologyCopy Topology, NodeLinks Links, WriterTable Writers)
+{
+    /// <summary>The attachments of channels to queues, and the consumers of direct replies.</summary>
+    public Registry<ILinkReceiver> Addresses { get; } = new();
+
+    /// <summary>Closes each open connection, because the node stops.</summary>
+    public Registry<Action> Connections { get; } = new();
+}
+
+/// <summary>Things by their ids. It lists them in the same order in each run of the simulator. Thread-safe.</summary>
+internal sealed class Registry<T>
+    where T : class
+{
+    private readonly Dictionary<Uuid, T> _items = [];
+
+    public List<T> All
+    {
+        get
+        {
+            lock (_items)
+                return [.. _items.Values];
+        }
+    }
+
+    public T? Find(Uuid id)
+    {
+        lock (_items)
+            return _items.GetValueOrDefault(id);
+    }
+
+    public void Add(Uuid id, T item)
+    {
+        lock (_items)
+            _items.Add(id, item);
+    }
+
+    public void Remove(Uuid id)
+    {
+        lock (_items)
+            _items.Remove(id);
+    }
+}

@@ -1,0 +1,164 @@
+using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Records;
+
+namespace LogCluster.Amqp.Topologies;
+
+/// <summary>This node's copy of the topology, and its way to the leader; see <see cref="TopologyLeases"/>. Thread-safe.</summary>
+/// <param name="onQueueDeleted">Gets the id of each queue that was ready and is no more.</param>
+internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uuid> onQueueDeleted)
+{
+    private const int RetryPauseMs = 50;
+
+    /// <summary>A copy that is older may miss a tombstone, which compaction removes after an hour.</summary>
+    private const int AgeMsMax = 1_200_000;
+
+    private static readonly TimeSpan CatchUpMax = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly OffsetMonitor _applied = new(node.Time, initialOffset: -1);
+    private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
+    private Topology _state = new();
+    private long _seenOffset;
+    private long _leaseEndMs = long.MinValue;
+
+    /// <summary>True while the copy has every change that was confirmed to a client.</summary>
+    public bool HasLease => node.MonotonicMs < Volatile.Read(ref _leaseEndMs);
+
+    /// <summary>The copy has all records below this offset.</summary>
+    public long AppliedOffset => _applied.Current;
+
+    /// <summary>The copy shows no record from this offset on.</summary>
+    public long SeenOffset => Volatile.Read(ref _seenOffset);
+
+    public List<AmqpQueue> Queues
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _state.Queues.Where(queue => queue.Phase == QueuePhase.Ready)];
+        }
+    }
+
+    private TopicImage? Topic => node.Image.FindTopic(InternalTopic.AmqpTopology.Name);
+
+    public AmqpExchange? FindExchange(string virtualHost, string name)
+    {
+        lock (_lock)
+            return _state.FindExchange(virtualHost, name);
+    }
+
+    public AmqpQueue? FindQueue(string virtualHost, string name)
+    {
+        lock (_lock)
+            return IfReady(_state.FindQueue(virtualHost, name));
+    }
+
+    public AmqpQueue? FindQueue(Uuid id)
+    {
+        lock (_lock)
+            return IfReady(_state.Find(id));
+    }
+
+    public AmqpBinding? FindBinding(BindingRecord like)
+    {
+        lock (_lock)
+            return _state.FindBinding(like);
+    }
+
+    /// <inheritdoc cref="Topology.Route"/>
+    public void Route(AmqpExchange exchange, List<string> keys, FieldTable headers, List<AmqpQueue> queues)
+    {
+        lock (_lock)
+        {
+            if (_state.Find(exchange.Id) is AmqpExchange current)
+                _state.Route(current, keys, headers, node.Authorizer, queues);
+        }
+    }
+
+    /// <summary>Makes one attempt at a change. After a result, this copy has the change. After null, the caller may repeat it.</summary>
+    public async Task<ChangeResult?> TryChangeAsync(IMessage change)
+    {
+        var result = await links.CallAsync<ChangeResult>(node.LeaderOf(Topic, 0), change);
+        return result is not null && await _applied.WaitForAsync(result.Offset, CatchUpMax) == WaitOutcome.Reached ? result : null;
+    }
+
+    /// <summary>Runs until the node stops.</summary>
+    public async Task RunAsync()
+    {
+        while (!node.IsStopped)
+            await FollowAsync();
+    }
+
+    /// <summary>Reads the log from its start. The former copy stays in use until the new one has caught up.</summary>
+    private async Task FollowAsync()
+    {
+        var state = new Topology();
+        var topicId = Topic?.Id;
+        var offset = 0L;
+        for (var heardMs = node.MonotonicMs; !node.IsStopped && Topic?.Id == topicId && node.MonotonicMs - heardMs < AgeMsMax; )
+        {
+            var askedMs = node.MonotonicMs;
+            var fetch = new TopologyFetch { Offset = offset, MayWait = askedMs + (TopologyLeases.LeaseMs / 2) < _leaseEndMs };
+            if (await links.CallAsync<TopologyBatches>(node.LeaderOf(Topic, 0), fetch) is not { } response)
+            {
+                await node.PauseAsync(RetryPauseMs);
+                continue;
+            }
+
+            if (response.HasDiverged)
+                break;
+            Volatile.Write(ref _seenOffset, response.NextOffset);
+            Apply(response.Batches.Span, state);
+            offset = response.NextOffset;
+            heardMs = askedMs;
+            if (offset < response.EndOffset)
+                continue;
+            Use(state);
+            Volatile.Write(ref _leaseEndMs, askedMs + TopologyLeases.LeaseMs);
+            _applied.Advance(offset);
+        }
+
+        Volatile.Write(ref _leaseEndMs, long.MinValue);
+    }
+
+    private void Apply(ReadOnlySpan<byte> batches, Topology state)
+    {
+        foreach (var batch in new RecordBatchEnumerator(batches))
+        {
+            if (!batch.IsCrcValid())
+                throw new InvalidDataException($"{InternalTopic.AmqpTopology.Name} is damaged at offset {batch.Header.BaseOffset}.");
+            using var records = new RecordReader(batch);
+            while (records.MoveNext())
+            {
+                Destination? former;
+                lock (_lock)
+                    former = state.Apply(records.Current.Key.Span, records.Current.Value.Span);
+                if (IfReady(former) is { } queue && FindQueue(queue.Id) is null)
+                    onQueueDeleted(queue.Id);
+            }
+        }
+    }
+
+    private void Use(Topology state)
+    {
+        _memory.Set(state.MemoryBytes);
+        if (state == _state)
+            return;
+        var former = Queues;
+        lock (_lock)
+            _state = state;
+        _applied.Reset(-1);
+        foreach (var queue in former.Where(queue => FindQueue(queue.Id) is null))
+            onQueueDeleted(queue.Id);
+    }
+
+    private static AmqpQueue? IfReady(Destination? found) => found is AmqpQueue { Phase: QueuePhase.Ready } queue ? queue : null;
+}

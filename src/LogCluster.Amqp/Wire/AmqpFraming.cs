@@ -1,0 +1,59 @@
+using System.Buffers.Binary;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+
+namespace LogCluster.Amqp.Wire;
+
+/// <summary>
+/// A frame is a type, a channel, a size, the payload and an end byte (section 4.2.3). Anything else is cut after eight bytes, so the
+/// session gets the protocol header whole, and can name the fault of a bad frame to its client.
+/// </summary>
+internal sealed class AmqpFraming : Framing
+{
+    public const int FrameBytesMax = 131_072;
+    public const int FrameBytesMin = 4_096;
+
+    /// <summary>The bytes of a frame around its payload.</summary>
+    public const int OverheadBytes = 8;
+
+    public const byte End = 0xCE;
+
+    public static ReadOnlySpan<byte> ProtocolHeader => "AMQP\0\0\x09\x01"u8;
+
+    public override int HeaderBytes => OverheadBytes - 1;
+
+    public override int BodyBytesOf(ReadOnlySpan<byte> header) =>
+        IsKnown((FrameType)header[0]) && BinaryPrimitives.ReadUInt32BigEndian(header[3..]) is <= FrameBytesMax and var size
+            ? (int)size + 1
+            : 1;
+
+    /// <summary>A <see cref="FrameWriter"/> has completed its frames.</summary>
+    public override void Complete(WireWriter frame) { }
+
+    /// <summary>Splits a received frame. Like RabbitMQ, it applies the agreed size to the payload alone.</summary>
+    public static (FrameType Type, ushort Channel, ReadOnlyMemory<byte> Payload) Open(ReadOnlyMemory<byte> frame, int bytesMax)
+    {
+        var fields = new FieldReader(frame);
+        var type = (FrameType)fields.Octet();
+        var channel = fields.Short();
+        var size = fields.Long();
+        if (!IsKnown(type))
+            throw new AmqpException(ReplyCode.FrameError, $"the frame type {type} is unknown");
+        if (size > bytesMax)
+            throw new AmqpException(ReplyCode.FrameError, $"a frame of {size} bytes is larger than the agreed {bytesMax}");
+        var payload = fields.Take(size);
+        return fields.Octet() == End
+            ? (type, channel, payload)
+            : throw new AmqpException(ReplyCode.FrameError, "a frame lacks its end byte");
+    }
+
+    private static bool IsKnown(FrameType type) => type is FrameType.Method or FrameType.Header or FrameType.Body or FrameType.Heartbeat;
+}
+
+internal enum FrameType : byte
+{
+    Method = 1,
+    Header = 2,
+    Body = 3,
+    Heartbeat = 8,
+}

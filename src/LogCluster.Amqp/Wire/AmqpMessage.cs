@@ -1,0 +1,73 @@
+using System.Buffers.Binary;
+using System.Text.Unicode;
+
+namespace LogCluster.Amqp.Wire;
+
+/// <summary>
+/// A message as it travels inside the cluster, in one piece of memory. The first three parts are its head.
+/// <code>
+/// exchange (short string) | routing key (short string) | properties (long string) | body
+/// </code>
+/// </summary>
+internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
+{
+    /// <summary>RabbitMQ's default.</summary>
+    public const int BodyBytesMax = 16 << 20;
+
+    /// <summary>An estimate of its memory, with the objects that track it.</summary>
+    public int MemoryBytes => MemoryBytesOf(Bytes.Length);
+
+    /// <summary>Exchange and routing key, encoded as the methods that carry a message have them.</summary>
+    public ReadOnlySpan<byte> Route => Bytes.Span[..RouteBytes];
+
+    public ReadOnlySpan<byte> RoutingKey => Route[(Route[0] + 2)..];
+
+    public MessageProperties Properties => new(Bytes[(RouteBytes + sizeof(int))..HeadBytes]);
+
+    public ReadOnlyMemory<byte> Head => Bytes[..HeadBytes];
+
+    public ReadOnlyMemory<byte> Body => Bytes[HeadBytes..];
+
+    private int RouteBytes => Bytes.Span[0] + Bytes.Span[Bytes.Span[0] + 1] + 2;
+
+    private int HeadBytes => RouteBytes + sizeof(int) + BinaryPrimitives.ReadInt32BigEndian(Bytes.Span[RouteBytes..]);
+
+    public static int MemoryBytesOf(int sizeBytes) => sizeBytes + 256;
+
+    /// <summary>The bytes of a message whose body the caller fills in.</summary>
+    public static byte[] Allocate(ReadOnlySpan<byte> route, ReadOnlySpan<byte> properties, int bodyBytes)
+    {
+        var bytes = new byte[route.Length + sizeof(int) + properties.Length + bodyBytes];
+        route.CopyTo(bytes);
+        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(route.Length), properties.Length);
+        properties.CopyTo(bytes.AsSpan(route.Length + sizeof(int)));
+        return bytes;
+    }
+
+    public static AmqpMessage Of(ReadOnlySpan<byte> route, MessageProperties properties, ReadOnlySpan<byte> body)
+    {
+        var bytes = Allocate(route, properties.Bytes.Span, body.Length);
+        body.CopyTo(bytes.AsSpan(bytes.Length - body.Length));
+        return new(bytes);
+    }
+
+    /// <summary>Joins a head from the log with its body. Null if the head is malformed, since any producer can write one.</summary>
+    public static AmqpMessage? TryJoin(ReadOnlySpan<byte> head, ReadOnlySpan<byte> body)
+    {
+        byte[] bytes = [.. head, .. body];
+        try
+        {
+            var reader = new FieldReader(bytes.AsMemory(0, head.Length));
+            var exchange = reader.ShortBytes();
+            var key = reader.ShortBytes();
+            new MessageProperties(reader.LongBytes()).Check();
+            return reader.IsAtEnd && Utf8.IsValid(exchange.Span) && Utf8.IsValid(key.Span) ? new(bytes) : null;
+        }
+        catch (AmqpException)
+        {
+            return null;
+        }
+    }
+
+    public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span);
+}

@@ -1,0 +1,93 @@
+using System.Text.Unicode;
+using LogCluster.Core.Wire;
+
+namespace LogCluster.Amqp.Wire;
+
+/// <summary>Appends one frame to a buffer: a chain of its fields, which <see cref="End"/> completes.</summary>
+internal readonly struct FrameWriter
+{
+    public const ushort BasicClass = 60;
+
+    private readonly WireWriter _buffer;
+    private readonly ushort _channel;
+    private readonly int _payloadAt;
+
+    public FrameWriter(WireWriter buffer, FrameType type, ushort channel)
+    {
+        buffer.WriteRaw([(byte)type, (byte)(channel >> 8), (byte)channel, 0, 0, 0, 0]);
+        _buffer = buffer;
+        _channel = channel;
+        _payloadAt = buffer.Position;
+    }
+
+    public static FrameWriter Method(WireWriter buffer, ushort channel, MethodId id) =>
+        new FrameWriter(buffer, FrameType.Method, channel).Long((int)id);
+
+    /// <summary>Writes the close of a channel, or with channel 0 of the connection.</summary>
+    public static void Close(WireWriter buffer, ushort channel, AmqpException reason) =>
+        Method(buffer, channel, channel == 0 ? MethodId.ConnectionClose : MethodId.ChannelClose)
+            .Short((int)reason.Code)
+            .Text(reason.ReplyText)
+            .Long((int)reason.Method)
+            .End();
+
+    public FrameWriter Raw(ReadOnlySpan<byte> bytes)
+    {
+        _buffer.WriteRaw(bytes);
+        return this;
+    }
+
+    /// <summary>An octet with only its first bit in use.</summary>
+    public FrameWriter Bit(bool isSet) => Raw([Convert.ToByte(isSet)]);
+
+    public FrameWriter Short(int value) => Raw([(byte)(value >> 8), (byte)value]);
+
+    /// <summary>A count that is too large becomes the largest that every client can read.</summary>
+    public FrameWriter Long(long value)
+    {
+        _buffer.WriteInt32(int.CreateSaturating(value));
+        return this;
+    }
+
+    public FrameWriter LongLong(ulong value)
+    {
+        _buffer.WriteInt64((long)value);
+        return this;
+    }
+
+    /// <summary>A short string. A longer text is cut between two characters.</summary>
+    public FrameWriter Text(string text)
+    {
+        Span<byte> bytes = stackalloc byte[1 + byte.MaxValue];
+        Utf8.FromUtf16(text, bytes[1..], out _, out var length);
+        bytes[0] = (byte)length;
+        return Raw(bytes[..(1 + length)]);
+    }
+
+    public FrameWriter LongBytes(ReadOnlySpan<byte> bytes) => Long(bytes.Length).Raw(bytes);
+
+    public void End()
+    {
+        _buffer.PatchInt32(_payloadAt - sizeof(int), _buffer.Position - _payloadAt);
+        _buffer.WriteRaw([AmqpFraming.End]);
+    }
+
+    /// <summary>Ends a method, and adds the frames of its content.</summary>
+    public void EndWith(AmqpMessage message, int frameBytesMax)
+    {
+        End();
+        var body = message.Body.Span;
+        new FrameWriter(_buffer, FrameType.Header, _channel)
+            .Short(BasicClass)
+            .Short(0)
+            .LongLong((ulong)body.Length)
+            .Raw(message.Properties.Bytes.Span)
+            .End();
+        while (!body.IsEmpty)
+        {
+            var length = Math.Min(body.Length, frameBytesMax - AmqpFraming.OverheadBytes);
+            new FrameWriter(_buffer, FrameType.Body, _channel).Raw(body[..length]).End();
+            body = body[length..];
+        }
+    }
+}

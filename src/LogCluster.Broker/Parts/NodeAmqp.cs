@@ -1,0 +1,97 @@
+using LogCluster.Amqp;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Coordination;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>
+/// The AMQP part of a node. It is built only when this broker has an AMQP listener, or the cluster has an AMQP topology. Thread-safe.
+/// </summary>
+internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
+{
+    /// <summary>A peer takes a frame of a link without waiting for anything.</summary>
+    private static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(3);
+
+    private readonly Lock _lock = new();
+    private readonly List<LeaderRouter> _routers = [];
+    private Func<LeaderRouter, AmqpContext>? _createContext;
+    private MetadataImage? _image;
+    private volatile AmqpNode? _built;
+
+    public AmqpRules Rules => node.Probe.Amqp;
+
+    /// <summary>The services of the broker exist now.</summary>
+    /// <param name="createContext">Gets the router for published messages.</param>
+    public void Open(Func<LeaderRouter, AmqpContext> createContext)
+    {
+        lock (_lock)
+        {
+            _createContext = createContext;
+            BuildIfUsed();
+        }
+    }
+
+    /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
+    public ISessionProtocol Serve()
+    {
+        lock (_lock)
+            return (_built ??= Build()).Protocol;
+    }
+
+    /// <inheritdoc cref="AmqpNode.Receive"/>
+    public bool Receive(ReadOnlyMemory<byte> frame) => _built?.Receive(frame) ?? false;
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        lock (_lock)
+        {
+            _image = image;
+            _built?.Apply(image, touched);
+            BuildIfUsed();
+        }
+    }
+
+    public void OnLogRecovered() => _built?.OnLogRecovered();
+
+    public Task DrainAsync() => _built?.DrainAsync() ?? Task.CompletedTask;
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return _built?.StopAsync() ?? Task.CompletedTask;
+    }
+
+    public void Dispose()
+    {
+        lock (_lock)
+            _createContext = null;
+        _routers.ForEach(router => router.Dispose());
+    }
+
+    private void BuildIfUsed()
+    {
+        if (_createContext is not null && _image?.FindTopic(InternalTopic.AmqpTopology.Name) is not null)
+            _built ??= Build();
+    }
+
+    private AmqpNode Build()
+    {
+        var amqp = new AmqpNode(
+            _createContext!(OpenRouter("amqp-writes", NodeQueues.RequestTimeout)),
+            OpenRouter("amqp-links", LinkTimeout)
+        );
+        if (_image is not null)
+            amqp.Apply(_image, [.. _image.Topics.Values.Select(topic => topic.Id)]);
+        return amqp;
+    }
+
+    private LeaderRouter OpenRouter(string name, TimeSpan timeout)
+    {
+        _routers.Add(new(node.Self, name, timeout, node.Replication, node.Runtime));
+        return _routers[^1];
+    }
+}

@@ -1,0 +1,31 @@
+using LogCluster.Core.Buffers;
+
+namespace LogCluster.Networking;
+
+/// <summary>
+/// A protocol in which both sides send when they like, such as AMQP. Its frames get no responses: a session pushes all that it sends. So
+/// the connection goes on reading while its peer does not read, is muted or is silent, and the session must bound these itself.
+/// </summary>
+public interface ISessionProtocol
+{
+    Framing Framing { get; }
+
+    /// <summary>Whether a peer may send this frame before <see cref="Connection.LogInAsync"/> has admitted it.</summary>
+    bool PrecedesLogin(PooledBuffer frame);
+
+    /// <summary>Called after the handshake of TLS, and before the first frame.</summary>
+    IFrameSession Open(Connection connection);
+}
+
+/// <summary>The state that an <see cref="ISessionProtocol"/> has for one connection. Called by the receiving loop.</summary>
+public interface IFrameSession
+{
+    /// <summary>
+    /// Handles a frame, whose bytes are valid until this completes. Only then is the next one read. An <see cref="IOException"/> ends the
+    /// connection, after the frames that were pushed.
+    /// </summary>
+    ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame);
+
+    /// <summary>No more frames come. Called once.</summary>
+    void OnEnded();
+}

@@ -1,0 +1,103 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.Node.Clients;
+
+/// <summary>
+/// Serves the clients of every protocol, with the guards of connections around them: the login of the listener, the number and rate of
+/// connections, the <see cref="FencingGate"/>, the quota of request time, and the refusal while a disk is stalled. Thread-safe.
+/// </summary>
+public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, ClientQuotas quotas)
+{
+    private volatile ConnectionServer? _server;
+
+    /// <summary>Call it once. The caller adds listeners, whose names select TLS and SASL, and stops the server.</summary>
+    public ConnectionServer Open(IClientProtocol protocol, ConnectionLimits limits) =>
+        _server = runtime.Serve(new Guarded(protocol, gate, quotas), limits with { Rates = quotas });
+
+    /// <summary>Serves a further protocol on the open server, with the TLS and the users of the named listener.</summary>
+    /// <param name="clientId">The id that all its clients have in quotas.</param>
+    public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol protocol, string clientId) =>
+        _server!.Listen(name, address, new GuardedSessions(protocol, clientId, gate, quotas));
+
+    /// <inheritdoc cref="ConnectionServer.Suspend"/>
+    public void Suspend(string? reason) => _server?.Suspend(reason);
+
+    /// <inheritdoc cref="ConnectionServer.ReviewLogins"/>
+    public void ReviewLogins() => _server?.ReviewLogins();
+
+    private sealed class GuardedSessions(ISessionProtocol protocol, string clientId, FencingGate gate, ClientQuotas quotas)
+        : ISessionProtocol
+    {
+        public Framing Framing => protocol.Framing;
+
+        public bool PrecedesLogin(PooledBuffer frame) => protocol.PrecedesLogin(frame);
+
+        public IFrameSession Open(Connection connection) =>
+            new GuardedSession(protocol.Open(connection), connection, clientId, gate, quotas);
+    }
+
+    private sealed class GuardedSession(
+        IFrameSession session,
+        Connection connection,
+        string clientId,
+        FencingGate gate,
+        ClientQuotas quotas
+    ) : IFrameSession
+    {
+        public async ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame)
+        {
+            await gate.PassAsync();
+            var usage = connection.NeedsLogin ? null : quotas.BeginWork(new(connection.Caller, clientId, "a frame", connection));
+            var handling = session.ReceiveAsync(frame);
+            usage?.ChargeTime();
+            await handling;
+        }
+
+        public void OnEnded() => session.OnEnded();
+    }
+
+    private sealed class Guarded(IClientProtocol protocol, FencingGate gate, ClientQuotas quotas) : IRequestProcessor
+    {
+        public Framing Framing => protocol.Framing;
+
+        public ValueTask ReadyAsync() => gate.PassAsync();
+
+        public bool IsFromNode(PooledBuffer frame, Connection connection) => protocol.IsFromNode(frame, connection);
+
+        public bool PrecedesLogin(PooledBuffer frame) => protocol.PrecedesLogin(frame);
+
+        public bool OutlastsClose(PooledBuffer frame) => protocol.OutlastsClose(frame);
+
+        public RequestRun Start(PooledBuffer frame, Connection connection)
+        {
+            var usage = BeginRequest(frame, connection);
+            var run = protocol.Start(frame, connection, usage);
+            usage?.ChargeTime();
+            return run;
+        }
+
+        private RequestUsage? BeginRequest(PooledBuffer frame, Connection connection)
+        {
+            // Before their logins all clients have the same name, and would pay for each other.
+            if (quotas.IsEmpty || (protocol.PrecedesLogin(frame) && connection.Caller.Principal == Principal.Anonymous))
+                return null;
+            var (clientId, isProduce) = protocol.Peek(frame, connection);
+            return quotas.BeginRequest(new(connection.Caller, clientId, "a request", connection), isProduce);
+        }
+    }
+}
+
+/// <summary>A protocol for the clients of a broker. <see cref="ClientListeners"/> decides when its requests may start.</summary>
+public interface IClientProtocol : IRequestProcessor
+{
+    /// <summary>The facts about a request that select its quota. It never throws, whatever the frame has.</summary>
+    (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection);
+
+    /// <summary>Starts a request. Only a protocol that tells its clients how long to pause needs the usage; null without quotas.</summary>
+    RequestRun Start(PooledBuffer frame, Connection connection, RequestUsage? usage) => Start(frame, connection);
+}

@@ -1,0 +1,24 @@
+namespace LogCluster.Harness.Nodes;
+
+/// <summary>One node or a cluster, with a listener for AMQP on each node. Disposing kills them.</summary>
+public sealed record AmqpNodes(IBrokers Brokers, IReadOnlyList<BrokerProcess> Nodes, int[] AmqpPorts) : IAsyncDisposable
+{
+    public static async Task<AmqpNodes> StartAsync(int count, params string[] settings)
+    {
+        int[] ports = [.. Enumerable.Range(0, count).Select(_ => Ports.Free())];
+        if (count == 1)
+        {
+            var node = await BrokerProcess.StartAsync(SettingsOf(1));
+            return new(node, [node], ports);
+        }
+
+        var cluster = await BrokerCluster.StartAsync(count, SettingsOf);
+        return new(cluster, cluster.Nodes, ports);
+
+        string[] SettingsOf(int id) => [$"amqp.listeners=PLAINTEXT://127.0.0.1:{ports[id - 1]}", .. settings];
+    }
+
+    public string UriOf(int id) => $"amqp://guest:guest@127.0.0.1:{AmqpPorts[id - 1]}";
+
+    public ValueTask DisposeAsync() => Brokers.DisposeAsync();
+}

@@ -1,0 +1,15 @@
+namespace LogCluster.Interop.Amqp;
+
+/// <summary>One node with a listener for AMQP, for all tests of a class.</summary>
+public sealed class AmqpFixture : IAsyncLifetime
+{
+    private AmqpNodes? _nodes;
+
+    public string Uri => _nodes!.UriOf(1);
+
+    public string Bootstrap => _nodes!.Brokers.Bootstrap;
+
+    public async Task InitializeAsync() => _nodes = await AmqpNodes.StartAsync(1, "amqp.virtual.hosts=/,shop");
+
+    public async Task DisposeAsync() => await _nodes!.DisposeAsync();
+}

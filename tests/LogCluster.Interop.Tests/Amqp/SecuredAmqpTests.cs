@@ -1,0 +1,70 @@
+using System.Security.Cryptography.X509Certificates;
+using RabbitMQ.Client;
+using RabbitMQ.Client.Exceptions;
+
+namespace LogCluster.Interop.Amqp;
+
+/// <summary>A node from <c>logctl security init</c>, whose listener for AMQP shares the certificate, the users and the ACLs.</summary>
+public sealed class SecuredAmqpTests : IDisposable
+{
+    private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-amqps-").FullName;
+    private readonly int _port = Ports.Free(1, 2, 3);
+
+    [Fact]
+    public async Task A_SCRAM_user_works_over_TLS_until_the_rights_are_revoked()
+    {
+        var files = await SecurityFiles.CreateAsync(_directory, "--hosts", "127.0.0.1", "--port", $"{_port}");
+        string[] settings =
+        [
+            .. files.SettingsOf(1, "").Where(line => line is [not '#', ..]),
+            $"amqp.listeners=CLIENT://127.0.0.1:{_port + 3}",
+        ];
+        using var node = new NodeProcess([Executables.Server, .. NodeProcess.Set(settings)]);
+        await node.ReadyAsync();
+        var brokers = $"127.0.0.1:{_port + 2}";
+        await files.ApplyUserAsync(brokers, "topic/orders", "group/orders");
+        foreach (var user in new[] { "guest", SecurityFiles.User })
+        {
+            var refusal = await Assert.ThrowsAsync<BrokerUnreachableException>(() => ConnectAsync(user, "guest"));
+            Assert.IsType<AuthenticationFailureException>(refusal.InnerException);
+        }
+
+        await using var publisher = await ConnectAsync();
+        await using var reader = await ConnectAsync();
+        await using var intruder = await ConnectAsync();
+        await publisher.DeclareAsync("orders");
+        var consumer = await reader.ConsumeAsync("orders");
+        await publisher.PublishAsync("orders", "allowed");
+        await reader.ReceiveUntilAsync("allowed");
+        await AssertRefusedAsync(intruder, () => intruder.DeclareAsync("salaries"));
+
+        await files.LogctlAsync(brokers, "acls", "add", SecurityFiles.User, "read", "topic/orders", "--deny");
+        await publisher.PublishAsync("orders", "secret");
+        await Wait.UntilAsync(() => !consumer.IsRunning);
+        Assert.Equal("allowed", Assert.Single(reader.Received).Text);
+
+        await files.LogctlAsync(brokers, "acls", "delete", SecurityFiles.User, "all", "topic/orders");
+        await AssertRefusedAsync(publisher, () => publisher.PublishAsync("orders", "refused"));
+    }
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    private static async Task AssertRefusedAsync(AmqpClient client, Func<Task> call)
+    {
+        await Assert.ThrowsAnyAsync<OperationInterruptedException>(call);
+        Assert.Equal(Constants.AccessRefused, client.Channel.CloseReason!.ReplyCode);
+    }
+
+    private Task<AmqpClient> ConnectAsync(string user = SecurityFiles.User, string password = SecurityFiles.Password) =>
+        AmqpClient.ConnectAsync($"amqps://{user}:{password}@127.0.0.1:{_port + 3}", factory => factory.Ssl.CertificateValidationCallback = (
+                _,
+                certificate,
+                chain,
+                _
+            ) =>
+            {
+                chain!.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+                chain.ChainPolicy.CustomTrustStore.ImportFromPemFile(Path.Combine(_directory, "ca.pem"));
+                return chain.Build((X509Certificate2)certificate!);
+            });
+}
