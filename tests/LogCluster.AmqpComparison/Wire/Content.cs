@@ -45,6 +45,7 @@ internal sealed record Content(byte[] Header, byte[] Body)
 
     public void AddTo(Method method)
     {
+        method.Content = this;
         var reader = new FieldReader(Header[12..]);
         var flags = reader.Number('u');
         method.Values["body"] =

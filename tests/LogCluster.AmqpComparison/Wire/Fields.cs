@@ -37,6 +37,7 @@ internal static class Fields
             string => Tagged(('S', value)),
             bool => Tagged(('t', value)),
             int => Tagged(('I', value)),
+            long => Tagged(('l', value)),
             Table => Tagged(('F', value)),
             _ => Tagged(('A', value)),
         };

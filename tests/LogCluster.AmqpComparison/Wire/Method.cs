@@ -13,6 +13,8 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
         connection.open-ok 10 41 hosts:z
         connection.close 10 50 code:u text:z class:u method:u
         connection.close-ok 10 51
+        connection.blocked 10 60 reason:z
+        connection.unblocked 10 61
         connection.update-secret 10 70 secret:S reason:z
         connection.update-secret-ok 10 71
         channel.open 20 10 reserved:z
@@ -76,9 +78,13 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
 
     public string this[string field] => Values.GetValueOrDefault(field, "");
 
+    public Content? Content { get; set; }
+
     public bool HasContent => Name is "basic.return" or "basic.deliver" or "basic.get-ok";
 
     public bool ExpectsReply => ByName.ContainsKey($"{Name}-ok") && !Has("no-wait");
+
+    public long Number(string field) => Has(field) ? long.Parse(this[field]) : 0;
 
     public bool Has(string field) => Values.ContainsKey(field);
 

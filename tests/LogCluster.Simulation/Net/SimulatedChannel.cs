@@ -15,6 +15,9 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
     private TimeSpan _lastArrival;
     private bool _isDropped;
 
+    /// <summary>The rest of a send that held several frames.</summary>
+    private ReadOnlyMemory<byte> _unread;
+
     public PeerAddress Local { get; } = local;
 
     public PeerAddress Remote { get; } = remote;
@@ -43,15 +46,23 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
 
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
-        await _arrived.WaitAsync();
+        if (_unread.IsEmpty)
+            await _arrived.WaitAsync();
         if (IsBroken)
             throw new IOException("The connection broke.");
-        if (!_arrived.TryTake(out var bytes))
-            return null;
+        if (_unread.IsEmpty)
+        {
+            if (!_arrived.TryTake(out var bytes))
+                return null;
+            _unread = bytes;
+        }
+
         var headerBytes = _framing.HeaderBytes;
-        if (bytes.Length < headerBytes || _framing.BodyBytesOf(bytes.AsSpan(0, headerBytes)) != bytes.Length - headerBytes)
+        var bodyBytes = _unread.Length < headerBytes ? -1 : _framing.BodyBytesOf(_unread.Span[..headerBytes]);
+        if (bodyBytes < 0 || bodyBytes > _unread.Length - headerBytes)
             throw new InvalidFrameException("The peer has another framing.");
-        var frame = bytes.AsSpan(_framing.KeepsHeader ? 0 : headerBytes);
+        var frame = _unread.Span[(_framing.KeepsHeader ? 0 : headerBytes)..(headerBytes + bodyBytes)];
+        _unread = _unread[(headerBytes + bodyBytes)..];
         var buffer = new PooledBuffer(frame.Length);
         frame.CopyTo(buffer.Span);
         return buffer;
@@ -113,8 +124,12 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         IsBroken = true;
         _arrived.Close();
         if (!_isDropped && _peer is { IsBroken: false } peer)
-            world.Links.Pass(Local.Host, Remote.Host, () => world.Schedule(world.Links.NextDelay(), peer.Context, peer.Break));
+            world.Links.Pass(Local.Host, Remote.Host, () => world.Schedule(peer.NextBreakDelay(), peer.Context, peer.Break));
     }
+
+    /// <summary>A break may overtake Kafka's frames, like a reset. Other protocols say in a last frame why they close.</summary>
+    private TimeSpan NextBreakDelay() =>
+        world.Links.NextDelay() + (_framing != Framing.Kafka && _lastArrival > world.Now ? _lastArrival - world.Now : TimeSpan.Zero);
 
     public void Dispose() => Break();
 }
