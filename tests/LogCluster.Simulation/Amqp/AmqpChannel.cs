@@ -53,7 +53,7 @@ internal sealed class AmqpChannel(AmqpClient client, int number)
     /// <summary>The messages that are ready.</summary>
     public async Task<long> CountAsync(string queue) => (await CallAsync("queue.declare", queue, true)).Number("messages");
 
-    /// <summary>Sends at once. Completes with the confirm, and is false for a nack. Headers are a table in the property "headers".</summary>
+    /// <summary>Sends at once. Completes with the confirm, and is false for a nack. The property "headers" is a table.</summary>
     public Task<bool> PublishAsync(string exchange, string key, string body, Table? properties = null, bool mandatory = false)
     {
         if (End is not null)
