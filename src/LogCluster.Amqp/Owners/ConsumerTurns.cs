@@ -12,6 +12,8 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
 
     public int Count => _byAge.Count;
 
+    public bool HasLine => _line.Count > 0;
+
     /// <summary>False if it or another consumer wants the queue alone.</summary>
     public bool TryAdd(QueueConsumer consumer)
     {
@@ -36,6 +38,9 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         if (consumer.Turn.List is null && (!hasSingleActive || consumer == _byAge[0]))
             _line.AddLast(consumer.Turn);
     }
+
+    /// <summary>A message has come to its turn, and no consumer has credit for it.</summary>
+    public void PassAll() => _line.Clear();
 
     /// <summary>The credit of the line, up to these limits.</summary>
     public (int Count, long Bytes) Demand(int countMax, long bytesMax)

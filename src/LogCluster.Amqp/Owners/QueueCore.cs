@@ -89,6 +89,8 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
         var (count, bytes) = _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes);
         if (count > 0)
             store.Take(count, bytes, _taken);
+        else if (_turns.HasLine && store.CountReady() > 0)
+            _turns.PassAll();
         foreach (var message in _taken)
         {
             if (!_hasWaitingConsumer && IsExpired(message))

@@ -27,10 +27,19 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
     private Topology _state = new();
     private long _seenOffset;
-    private long _leaseEndMs = long.MinValue;
+    private long _leaseStartMs = long.MinValue;
+    private long _fencedMs = long.MinValue;
 
     /// <summary>True while the copy has every change that was confirmed to a client.</summary>
-    public bool HasLease => node.MonotonicMs < Volatile.Read(ref _leaseEndMs);
+    public bool HasLease
+    {
+        get
+        {
+            var (startMs, monotonicMs) = (Volatile.Read(ref _leaseStartMs), node.MonotonicMs);
+            return monotonicMs < startMs + TopologyLeases.FencedLeaseMs
+                || (monotonicMs < startMs + TopologyLeases.LeaseMs && !node.Gate.IsInDoubt && startMs > Volatile.Read(ref _fencedMs));
+        }
+    }
 
     /// <summary>The copy has all records below this offset.</summary>
     public long AppliedOffset => _applied.Current;
@@ -90,6 +99,9 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
         return result is not null && await _applied.WaitForAsync(result.Offset, CatchUpMax) == WaitOutcome.Reached ? result : null;
     }
 
+    /// <summary>The metadata shows this node as fenced, so the leader may have stopped waiting for it.</summary>
+    public void OnFenced() => Volatile.Write(ref _fencedMs, node.MonotonicMs);
+
     /// <summary>Runs until the node stops.</summary>
     public async Task RunAsync()
     {
@@ -106,7 +118,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
         for (var heardMs = node.MonotonicMs; !node.IsStopped && Topic?.Id == topicId && node.MonotonicMs - heardMs < AgeMsMax; )
         {
             var askedMs = node.MonotonicMs;
-            var fetch = new TopologyFetch { Offset = offset, MayWait = askedMs + (TopologyLeases.LeaseMs / 2) < _leaseEndMs };
+            var fetch = new TopologyFetch { Offset = offset, MayWait = askedMs < _leaseStartMs + (TopologyLeases.FencedLeaseMs / 2) };
             if (await links.CallAsync<TopologyBatches>(node.LeaderOf(Topic, 0), fetch) is not { } response)
             {
                 await node.PauseAsync(RetryPauseMs);
@@ -122,11 +134,11 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
             if (offset < response.EndOffset)
                 continue;
             Use(state);
-            Volatile.Write(ref _leaseEndMs, askedMs + TopologyLeases.LeaseMs);
+            Volatile.Write(ref _leaseStartMs, askedMs);
             _applied.Advance(offset);
         }
 
-        Volatile.Write(ref _leaseEndMs, long.MinValue);
+        Volatile.Write(ref _leaseStartMs, long.MinValue);
     }
 
     private void Apply(ReadOnlySpan<byte> batches, Topology state)

@@ -15,7 +15,10 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
 {
     public const int LeaseMs = 4_000;
 
-    private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(LeaseMs / 4);
+    /// <summary>The lease of a node that is fenced, or cannot rule that out. So a dead node holds up changes only briefly.</summary>
+    public const int FencedLeaseMs = 1_000;
+
+    private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
 
     /// <summary>How often a wait looks for brokers that were fenced.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
@@ -29,9 +32,9 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
 
     private readonly Lock _lock = new();
     private readonly OffsetMonitor _fetches = new(node.Time);
-    private readonly Dictionary<NodeId, (long Offset, long EndMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
+    private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
-        _ => (0L, node.MonotonicMs + LeaseMs)
+        _ => (0L, node.MonotonicMs)
     );
 
     public long CommittedOffset => partition.HighWatermark.Current;
@@ -43,11 +46,13 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>Null if this node cannot grant the lease.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
     {
+        if (!node.IsLive(holder))
+            return null;
         if (fetch.Offset > partition.Log.LogEndOffset)
             return MayGrant ? new() { HasDiverged = true } : null;
         lock (_lock)
         {
-            _holders[holder] = (fetch.Offset, node.MonotonicMs + LeaseMs);
+            _holders[holder] = (fetch.Offset, node.MonotonicMs);
             _fetches.Advance(_fetches.Current + 1);
         }
 
@@ -80,7 +85,8 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
             {
                 if (
                     _holders.All(holder =>
-                        holder.Value.Offset >= offset || holder.Value.EndMs <= node.MonotonicMs || !node.IsLive(holder.Key)
+                        holder.Value.Offset >= offset
+                        || node.MonotonicMs - holder.Value.AskedMs >= (node.IsLive(holder.Key) ? LeaseMs : FencedLeaseMs)
                     )
                 )
                     return;

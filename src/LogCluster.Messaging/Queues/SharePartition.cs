@@ -309,7 +309,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     private bool MustHaveState(MetadataImage image) =>
         image.FindTopic(Key.Partition.TopicId) is not null
         && image.ConfigOfGroup(Key.GroupId, services.Config).AmqpQueueId.Length == 0
-        && !image.ConfigsOf(ConfigResource.Topic(Key.GroupId)).ContainsKey("amqp.queue.id");
+        && !OwnsAmqpTopic(image);
+
+    private bool OwnsAmqpTopic(MetadataImage image) => image.ConfigsOf(ConfigResource.Topic(Key.GroupId)).ContainsKey("amqp.queue.id");
 
     private async Task<ErrorCode> LoadAsync()
     {
@@ -331,7 +333,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             Invariant.Check(_window is null && _writeCount == 0);
             _window = window;
-            InheritedEndOffset = state is { Notes: null, StartOffset: < 0 } ? -1 : partition.Log.LogEndOffset;
+            // A loss of power may take the state. But a group that is as old as its topic was served by each earlier leader.
+            var isFirst = state is { Notes: null, StartOffset: < 0 } && (_epoch.Value == 0 || !OwnsAmqpTopic(services.Image));
+            InheritedEndOffset = isFirst ? -1 : partition.Log.LogEndOffset;
             _loopDueMs = MonotonicMs;
             _written = state with
             {

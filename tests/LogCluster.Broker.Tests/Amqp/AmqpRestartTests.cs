@@ -1,3 +1,5 @@
+using LogCluster.Storage.Disk;
+
 namespace LogCluster.Broker.Tests.Amqp;
 
 public sealed class AmqpRestartTests
@@ -5,7 +7,7 @@ public sealed class AmqpRestartTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void BindingsAndUnreadMessagesSurviveButTemporaryQueuesDoNot(bool losesPower)
+    public void Bindings_and_unread_messages_survive_but_temporary_queues_do_not(bool losesPower)
     {
         using var broker = AmqpNodes.One();
         broker.RunAmqp(async channel =>
@@ -34,7 +36,43 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
-    public void AClientOfAnotherNodeOnlyPausesWhenTheLeaderDies()
+    public void A_message_counts_as_redelivered_although_the_state_of_its_queue_is_lost()
+    {
+        using var broker = AmqpNodes.One(("share.coordinator.state.topic.num.partitions", "1"));
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("jobs");
+            await channel.FillAsync("jobs", "held");
+            Assert.False((await channel.GetAsync("jobs"))!.Has("redelivered"));
+        });
+        broker.Kill();
+        using (var file = broker.Machine.Disk.Open($"{broker.Node.DataDirectory}/__share_group_state-0/{0:D20}.log", DiskOpen.Existing))
+            file.SetLength(0);
+        broker.Start();
+        broker.RunAmqp(async channel => Assert.True((await channel.GetAsync("jobs"))!.Has("redelivered")));
+    }
+
+    [Fact]
+    public void A_node_that_was_fenced_during_a_pause_does_not_route_with_its_old_topology()
+    {
+        using var cluster = AmqpNodes.Three(("broker.session.timeout.ms", "2000"), ("broker.heartbeat.interval.ms", "300"));
+        cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
+        var leader = cluster.Image.FindTopic("__amqp_topology")!.Partitions[0].Leader.Value;
+        var paused = Enumerable.Range(1, 3).Except([leader, cluster.ActiveController()]).First();
+        cluster.RunAmqp(leader, async channel =>
+        {
+            var publisher = await cluster.OpenAmqpAsync(paused);
+            await publisher.BindAsync("jobs", "amq.direct", "old");
+            cluster.Machine(paused).Pause(TimeSpan.FromSeconds(3.5));
+            await cluster.Delay(TimeSpan.FromSeconds(1.5));
+            await channel.BindAsync("jobs", "amq.direct", "new");
+            Assert.True(await publisher.PublishAsync("amq.direct", "new", "routed"));
+            Assert.Equal(["routed"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_client_of_another_node_only_pauses_when_the_leader_dies()
     {
         using var cluster = AmqpNodes.Three();
         cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
