@@ -157,10 +157,11 @@ golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLD
 sim: ## runs the simulator with SEEDS=2000 seeds; SEED=7 replays one with its trace
 	@$(RUN) --project tests/LogCluster.Simulation.Runner -- $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
-fuzz: ## sends hostile frames to the decoder, and odd or swollen requests to a real node, for SECONDS_TO_FUZZ=60 in total
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 3)) $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 3)) --nodes 1 $(ARGS)
-	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 3)) --costs all $(ARGS)
+fuzz: ## sends hostile frames to the decoder, and odd or swollen requests and AMQP frames to a real node, for SECONDS_TO_FUZZ=60 in total
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --nodes 1 $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --costs all $(ARGS)
+	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --protocol amqp $(ARGS)
 
 chaos: setup-test server ## injects faults into three nodes under stock clients, for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, MISTAKE=NAME
 	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(MISTAKE),LogCluster.MistakenNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)

@@ -18,6 +18,9 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
     /// <summary>The APIs whose cost to check, by name and with commas, or <c>all</c>.</summary>
     public string? Costs { get; private init; }
 
+    /// <summary>Fuzzes the AMQP listener of one node.</summary>
+    public bool IsAmqp { get; private init; }
+
     /// <summary>Null if the arguments are invalid.</summary>
     public static FuzzOptions? Parse(string[] args)
     {
@@ -42,6 +45,9 @@ internal sealed record FuzzOptions(int Seconds, int Seed, string? FrameHex)
                     break;
                 case "--costs":
                     options = options with { Costs = value };
+                    break;
+                case "--protocol" when value == "amqp":
+                    options = options with { IsAmqp = true };
                     break;
                 case "--frame":
                     options = options with { FrameHex = value };

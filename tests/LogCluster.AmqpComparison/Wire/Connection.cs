@@ -13,7 +13,6 @@ internal sealed class Connection : IDisposable
     /// <summary>The least that RabbitMQ accepts, so that small bodies take several frames.</summary>
     public const int FrameBytesMax = 8192;
     public const int PayloadBytesMax = FrameBytesMax - 8;
-    private const byte FrameEnd = 0xCE;
 
     private readonly TcpClient _socket;
     private readonly BufferedStream _input;
@@ -33,8 +32,7 @@ internal sealed class Connection : IDisposable
     }
 
     /// <summary>Frames leave together, at the next read.</summary>
-    public void Write(byte type, int channel, byte[] payload) =>
-        _output.AddRange([type, .. Fields.Encode('u', channel), .. Fields.Encode('x', payload), FrameEnd]);
+    public void Write(byte type, int channel, byte[] payload) => _output.AddRange(Fields.Frame(type, channel, payload));
 
     public void Flush()
     {
@@ -83,6 +81,6 @@ internal sealed class Connection : IDisposable
             throw new InvalidDataException($"The server sent a frame of type {type} with {size} bytes, when type {expectedType} was due.");
         var payload = new byte[size];
         _input.ReadExactly(payload);
-        return _input.ReadByte() == FrameEnd ? ((int)channel, payload) : throw new InvalidDataException("A frame has no end.");
+        return _input.ReadByte() == Fields.FrameEnd ? ((int)channel, payload) : throw new InvalidDataException("A frame has no end.");
     }
 }

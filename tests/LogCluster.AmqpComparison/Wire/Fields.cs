@@ -5,6 +5,11 @@ namespace LogCluster.AmqpComparison.Wire;
 /// <summary>Writes values. A type is its letter in RabbitMQ's field tables, or 'z' for a short string.</summary>
 internal static class Fields
 {
+    public const byte FrameEnd = 0xCE;
+
+    public static byte[] Frame(byte type, int channel, byte[] payload) =>
+        [type, .. Encode('u', channel), .. Encode('x', payload), FrameEnd];
+
     public static byte[] Encode(char type, object? value) =>
         type switch
         {

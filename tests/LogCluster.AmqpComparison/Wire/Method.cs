@@ -76,6 +76,8 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
 
     private static readonly Dictionary<long, string[]> ById = ByName.Values.ToDictionary(IdOf);
 
+    public static IEnumerable<string> Names => ByName.Keys;
+
     public string this[string field] => Values.GetValueOrDefault(field, "");
 
     public Content? Content { get; set; }
@@ -87,6 +89,9 @@ internal sealed record Method(string Name, OrderedDictionary<string, string> Val
     public long Number(string field) => Has(field) ? long.Parse(this[field]) : 0;
 
     public bool Has(string field) => Values.ContainsKey(field);
+
+    /// <summary>The fields for which <see cref="Encode"/> takes values.</summary>
+    public static IEnumerable<string> FieldsOf(string name) => ByName[name].Skip(3).Where(field => field != "ticket:u");
 
     /// <param name="values">In the order of the fields, without the ticket. Missing ones are empty.</param>
     public static byte[] Encode(string name, params object?[] values)
