@@ -81,6 +81,9 @@ public sealed class BrokerNode(
     /// <summary>Lets tests call the services for clients; null until the metadata log is open.</summary>
     internal NodeServices? Services => _services;
 
+    /// <summary>For the simulator, which looks for memory that is never given back.</summary>
+    internal NodeBudgets? Budgets => _runtime?.Budgets;
+
     /// <summary>Exists before the start, because HTTP begins earlier.</summary>
     public NodeAuthentication Authentication =>
         LazyInitializer.EnsureInitialized(ref _authentication, () => new(config, time, _logging.Of(LogArea.Network), _metrics?.Meter));

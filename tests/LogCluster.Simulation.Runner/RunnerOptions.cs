@@ -16,7 +16,7 @@ internal sealed record RunnerOptions(
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, transactions, durability, cluster, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, transactions, durability, cluster, "
         + "reassignments, unreplicated, network, "
         + "journal or quorum";
 
@@ -33,6 +33,7 @@ internal sealed record RunnerOptions(
         ("consumers", 20),
         ("queues", 20),
         ("exchanges", 20),
+        ("amqp", 20),
         ("cluster", 20),
         ("network", 20),
         ("reassignments", 40),

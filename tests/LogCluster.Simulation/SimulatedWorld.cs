@@ -75,6 +75,9 @@ public sealed class SimulatedWorld
     /// </summary>
     public bool ChecksReloads { get; init; } = true;
 
+    /// <summary>False turns <see cref="Interleave"/> off. On one thread, a lock does not stop the code that overtakes.</summary>
+    public bool Interleaves { get; init; } = true;
+
     /// <summary>Called after an event, unless other code is in the middle of a change. It must leave the world as it is.</summary>
     public Action? Settled { get; set; }
 
@@ -154,7 +157,8 @@ public sealed class SimulatedWorld
     public void Interleave(SimulatedContext context)
     {
         if (
-            _interleaveDepth >= InterleaveDepthMax
+            !Interleaves
+            || _interleaveDepth >= InterleaveDepthMax
             || Random.Next(InterleaveOneIn) != 0
             || !context.IsAlive
             || context.PausedUntil > Now

@@ -33,8 +33,7 @@ internal sealed class AmqpClient : IDisposable
 
     public bool AnswersHeartbeats { get; set; } = true;
 
-    public static byte[] Frame(FrameType type, int channel, byte[] payload) =>
-        [(byte)type, .. Fields.Encode('u', channel), .. Fields.Encode('x', payload), AmqpFraming.End];
+    public static byte[] Frame(FrameType type, int channel, byte[] payload) => Fields.Frame((byte)type, channel, payload);
 
     public async Task LogInAsync(AmqpLogin login)
     {

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
@@ -25,6 +26,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("consumers", ConsumerScenario.Run, [.. MistakenMemberRules.Names]),
         new("queues", QueueScenario.Run, [.. MistakenQueueRules.Names]),
         new("exchanges", ExchangeScenario.Run, [.. MistakenExchangeRules.Names]),
+        new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes.Keys]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),

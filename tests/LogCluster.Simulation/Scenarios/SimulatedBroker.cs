@@ -96,6 +96,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// <summary>True from when clients can connect until the process ends.</summary>
     public bool IsUp => IsAlive && _isUp;
 
+    public NodeBudgets? Budgets => _node?.Budgets;
+
     public bool IsActiveController => IsUp && _node!.IsActiveController;
 
     /// <summary>True if a disk fault since the last start excuses a node that fails or does not start.</summary>

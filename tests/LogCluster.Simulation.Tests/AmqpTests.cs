@@ -1,0 +1,23 @@
+using LogCluster.Simulation.Amqp;
+using Xunit.Abstractions;
+
+namespace LogCluster.Simulation.Tests;
+
+public sealed class AmqpTests(ITestOutputHelper output)
+{
+    public static TheoryData<string> Mistakes => [.. AmqpScenario.Mistakes.Keys];
+
+    [Theory]
+    [MemberData(nameof(Mistakes))]
+    public void A_planted_mistake_is_caught(string name) =>
+        MistakeHunt.Catch($"amqp/{name}", seed => AmqpScenario.Run(seed, name), output, seed => AmqpScenario.Run(seed));
+
+    [Fact]
+    public void A_seed_keeps_the_promises_and_replays_exactly()
+    {
+        var run = AmqpScenario.Run(7);
+        Assert.Null(run.Violation);
+        Assert.True(run.RecordsRead > 50);
+        Assert.Equal(run.TraceHash, AmqpScenario.Run(7, keepTrace: true).TraceHash);
+    }
+}

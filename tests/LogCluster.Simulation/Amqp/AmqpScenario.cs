@@ -1,0 +1,137 @@
+using LogCluster.Amqp.Runtime;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Queues;
+using LogCluster.Simulation.Scenarios;
+
+namespace LogCluster.Simulation.Amqp;
+
+/// <summary>
+/// Runs AMQP clients on all nodes under faults and moves: publishers, competing workers, a single active consumer, and a program that
+/// declares and binds. At the end all queues are deleted, and nothing of them may be left.
+/// </summary>
+public static class AmqpScenario
+{
+    private const string ForeignTopic = "events";
+
+    public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } =
+        new Dictionary<string, AmqpRules>
+        {
+            ["confirms-failed-writes"] = new() { ConfirmsOnlyCommitted = false },
+            ["retries-as-a-new-producer"] = new() { RetriesIdempotently = false },
+            ["drops-messages-of-lost-nodes"] = new() { RequeuesForLostNodes = false },
+            ["forgets-acknowledgements"] = new() { RepeatsSettlements = false },
+            ["ignores-leases"] = new() { WaitsForLeases = false },
+        };
+
+    /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    {
+        // An owner reads the log under the lock of its share partition, whose loop would overtake it there.
+        var world = new SimulatedWorld(seed)
+        {
+            KeepTrace = keepTrace,
+            ChecksReloads = mistake is null,
+            Interleaves = false,
+        };
+        var weather = (seed % 5) switch
+        {
+            0 => AmqpWeather.Calm,
+            4 => AmqpWeather.Unflushed,
+            _ => AmqpWeather.Rough,
+        };
+        var trims = seed % 3 == 0;
+        var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
+        var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work" };
+        var workload = MessageScenario.Create(
+            world,
+            new() { Amqp = mistake is null ? AmqpRules.Right : Mistakes[mistake] },
+            [ForeignTopic],
+            excluded: weather == AmqpWeather.Calm ? [.. Enum.GetValues<ClusterFault>().Except([ClusterFault.ClockJump])] : [],
+            ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),
+            ("amqp.keep.ms", trims ? "0" : "-1"),
+            ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
+        );
+        var violation = SimulationResult.ViolationOf(seed, () =>
+            MessageScenario.Run(workload, new Application(workload, ordered, work, trims))
+        );
+        return new(seed, violation, world.TraceHash, world.EventCount, work.ConfirmedCount, work.DeliveryCount, world.TraceLines);
+    }
+
+    private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims)
+        : AmqpActor(workload, "application")
+    {
+        /// <summary>The memory of the exchanges that always exist.</summary>
+        private long _standardBytes;
+
+        private List<AmqpLedger> Ledgers => [ordered, work];
+
+        protected override async Task RunAsync()
+        {
+            await RepeatAsync(channel => channel.Client.CloseAsync());
+            _standardBytes = Cluster.Ids.Max(id => Cluster[id].Budgets?.AmqpObjects.UsedBytes ?? 0);
+            await RepeatAsync(DeclareAsync);
+            var declarer = new AmqpDeclarer(Shared, work);
+            Task[] publishing =
+            [
+                declarer.Start(),
+                .. Enumerable.Range(0, 2).Select(id => new AmqpPublisher(Shared, Ledgers, $"pub{id}").Start()),
+            ];
+            Task[] consuming =
+            [
+                .. new[] { ordered, work, work, work }.Select(
+                    (ledger, id) => new AmqpWorker(Shared, ledger, $"{ledger.Queue}{id}").Start()
+                ),
+            ];
+            for (; !Shared.IsEnding; await Delay(Random.Next(3_000)))
+            {
+                if (work.Weather != AmqpWeather.Calm)
+                    await MoveAnyAsync();
+            }
+
+            await Task.WhenAll(publishing);
+            foreach (var ledger in Ledgers)
+            {
+                await ExpectAsync(() => ledger.Outstanding is { } body ? $"the confirmed message {body} of {ledger.Queue} is lost" : null);
+                ledger.IsClosed = true;
+                if (!trims || ledger.Topic == ForeignTopic)
+                    ledger.CheckLog(await ReadAllAsync(ledger.Topic));
+            }
+
+            await Task.WhenAll(consuming);
+            foreach (var queue in declarer.Leftovers.Concat([ordered.Queue, work.Queue]))
+                await RepeatAsync(channel => channel.CallAsync("queue.delete", queue));
+            await ExpectAsync(FindRemains);
+        }
+
+        private async Task DeclareAsync(AmqpChannel channel)
+        {
+            await channel.DeclareAsync(ordered.Queue, new() { ["x-single-active-consumer"] = true });
+            await channel.DeclareAsync(work.Queue, work.Topic == ForeignTopic ? new() { ["x-topic"] = ForeignTopic } : null);
+            foreach (var ledger in Ledgers)
+                await channel.BindAsync(ledger.Queue, "amq.fanout");
+        }
+
+        private string? FindRemains()
+        {
+            var topics = Cluster.Truth.Newest.Topics.Keys.Where(name => name is not ['_', '_', ..]).ToList();
+            if (topics is not [ForeignTopic])
+                return $"the topics are [{string.Join(' ', topics)}] after the deletion of all queues";
+            var remains =
+                from id in Cluster.Ids
+                let budgets = Cluster[id].Budgets!
+                from budget in new[] { budgets.AmqpPublishes, budgets.AmqpTemporary, budgets.AmqpObjects, budgets.Queues }
+                where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
+                select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
+            return Cluster.FindProblem() ?? remains.FirstOrDefault();
+        }
+
+        private async Task ExpectAsync(Func<string?> findViolation)
+        {
+            for (var end = World.Now + TimeSpan.FromSeconds(40); findViolation() is { } violation; await Delay(250))
+            {
+                if (World.Now > end)
+                    throw World.Fail(violation);
+            }
+        }
+    }
+}
