@@ -106,6 +106,8 @@ public static class FindingText
                 + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
                 + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),
             Finding.OwnSetting f => $"Kafka does not know {f.Key}. Before you go back: logctl config alter {f.Resource} --unset {f.Key}",
+            Finding.AmqpEnds => "on Kafka its listeners, exchanges and temporary queues end. Durable queues stay as topics and share "
+                + "groups, but are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
             Finding.FileAccepted f => "a node accepts it"
                 + (f.KeysWithoutEffect.Count == 0 ? "" : $"; without effect: {string.Join(", ", f.KeysWithoutEffect)}"),
             Finding.FileRefused f => f.Reason,

@@ -134,6 +134,8 @@ public abstract record Finding
 
     public sealed record OwnSetting(ResourceName Resource, string Key) : Finding;
 
+    public sealed record AmqpEnds : Finding;
+
     public sealed record FileAccepted(IReadOnlyList<string> KeysWithoutEffect) : Finding;
 
     public sealed record FileRefused(string Reason) : Finding;

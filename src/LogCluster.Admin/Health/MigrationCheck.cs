@@ -9,6 +9,8 @@ namespace LogCluster.Admin.Health;
 public static class MigrationCheck
 {
     private const sbyte DefaultSource = 5;
+    private const string AmqpTopology = "__amqp_topology";
+    private const string AmqpQueueKey = "amqp.queue.id";
 
     private static readonly string[] OwnGroupKeys =
     [
@@ -25,7 +27,7 @@ public static class MigrationCheck
     public static async Task<List<HealthCheck>> RunAsync(AdminClient admin)
     {
         var metadata = await admin.Cluster.DescribeAsync(null);
-        return
+        List<HealthCheck> checks =
         [
             await HealthReport.CheckAsync("features", () => FeaturesAsync(admin)),
             await HealthReport.CheckAsync("plug-ins", () => PluginsAsync(admin, metadata)),
@@ -33,6 +35,9 @@ public static class MigrationCheck
             await HealthReport.CheckAsync("roll", () => RollAsync(admin, metadata)),
             await HealthReport.CheckAsync("way back", () => WayBackAsync(admin, metadata)),
         ];
+        if (metadata.Topics.ContainsKey(AmqpTopology))
+            checks.Add(new("AMQP", new Finding.AmqpEnds(), []));
+        return checks;
     }
 
     private static async Task<(Finding?, List<Finding>)> FeaturesAsync(AdminClient admin)
@@ -93,9 +98,10 @@ public static class MigrationCheck
 
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
     {
-        var journaled = (await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy")).Where(config =>
-            config.Value == "group"
-        );
+        var settings = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy", AmqpQueueKey);
+        // One line speaks for all topics of AMQP.
+        var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).Append(AmqpTopology);
+        var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic);
         List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
         foreach (var group in (await admin.Groups.ListAsync()).Select(group => ResourceName.Group(group.Group)))
         {

@@ -87,6 +87,20 @@ public sealed class AmqpNodeTests
     }
 
     [Fact]
+    public async Task The_check_for_the_way_back_says_once_what_ends()
+    {
+        await using var nodes = await AmqpNodes.StartAsync(1);
+        var check = new Tool(Executables.Logctl, "migrate", "check", "-b", nodes.Nodes[0].Bootstrap);
+        Assert.DoesNotContain("AMQP", await check.OutputAsync());
+        await using var client = await AmqpClient.ConnectAsync(nodes.UriOf(1));
+        await client.DeclareAsync("orders");
+        await client.DeclareAsync("invoices");
+        var report = await check.OutputAsync();
+        Assert.Single(report.Split('\n'), line => line.Contains("temporary queues end"));
+        Assert.DoesNotContain("flush.policy", report);
+    }
+
+    [Fact]
     public async Task The_development_node_lets_guest_in_on_a_port_that_moves_with_that_of_Kafka()
     {
         const int AmqpOffset = 5672 - 9092;
