@@ -54,6 +54,25 @@ public sealed class DevTests : IDisposable
         Assert.Equal(1, await dev.EndAsync());
     }
 
+    [Fact]
+    public async Task A_busy_port_for_AMQP_is_a_warning_and_the_next_node_serves_the_next_port()
+    {
+        const int AmqpOffset = 5672 - 9092;
+        var port = Ports.Free(AmqpOffset, AmqpOffset + 1, 1, 100, 101, 200, 201);
+        using var taken = new TcpListener(IPAddress.Loopback, port + AmqpOffset);
+        taken.Start();
+        using var dev = new RunningNodes(_directory, $"logcluster dev --port {port} --nodes 2");
+        await dev.ExpectAsync($"node 1 serves no AMQP clients, because port {port + AmqpOffset}");
+        await dev.ExpectAsync($"amqp://guest:guest@localhost:{port + AmqpOffset + 1}");
+        using var client = new TcpClient("127.0.0.1", port + AmqpOffset + 1);
+        await client.GetStream().WriteAsync("AMQP\0\0\x09\x01"u8.ToArray());
+        var start = new byte[11];
+        await client.GetStream().ReadExactlyAsync(start);
+        Assert.Equal([0, 10, 0, 10], start[7..]);
+        dev.PressControlC();
+        Assert.Equal(0, await dev.EndAsync());
+    }
+
     private RunningNodes Start(string options) => new(_directory, $"logcluster dev --port {_port} {options}");
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);

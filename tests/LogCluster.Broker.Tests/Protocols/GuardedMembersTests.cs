@@ -1,5 +1,6 @@
 using System.Reflection.Metadata;
 using System.Reflection.PortableExecutable;
+using LogCluster.Amqp;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Messaging.Queues;
 using LogCluster.Node.Records;
@@ -11,6 +12,10 @@ namespace LogCluster.Broker.Tests.Protocols;
 /// <summary>
 /// A protocol reaches records only through the services, which guard them. This reads which members its assembly calls, so no other way
 /// of spelling a call gets past it. A new protocol adds its assembly here.
+/// <para>
+/// AMQP is the exception (decision 0023): its channels check rights and quotas themselves, which <c>AmqpRightsTests</c> shows. Here it is
+/// only kept to the types that it needs for that.
+/// </para>
 /// </summary>
 public sealed class GuardedMembersTests
 {
@@ -34,10 +39,12 @@ public sealed class GuardedMembersTests
 
     [Theory]
     [InlineData(typeof(ApiTable))]
-    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol)
+    [InlineData(typeof(AmqpNode), "Partition", "PartitionLog", "ProduceRouter", "SharePartition", "SharePartitionTable")]
+    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol, params string[] guardedByItself)
     {
         var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
         Assert.NotEmpty(used);
+        used.RemoveAll(member => guardedByItself.Contains(member.Type));
         var unguarded = used.Where(member => !Harmless[member.Type].Contains(member.Name.Replace("get_", "", StringComparison.Ordinal)));
         Assert.False(unguarded.Any(), $"Call a service instead of {string.Join(", ", unguarded.Select(one => $"{one.Type}.{one.Name}"))}");
     }

@@ -47,6 +47,27 @@ public sealed class SecuredAmqpTests : IDisposable
         await AssertRefusedAsync(publisher, () => publisher.PublishAsync("orders", "refused"));
     }
 
+    [Fact]
+    public async Task A_signed_token_is_a_password_and_names_its_user()
+    {
+        using var issuer = new TestAuthority();
+        await using var node = BrokerProcess.Create([
+            $"listeners=SASL_PLAINTEXT://127.0.0.1:{_port}",
+            $"amqp.listeners=SASL_PLAINTEXT://127.0.0.1:{_port + 3}",
+            "sasl.enabled.mechanisms=OAUTHBEARER",
+            .. issuer.OAuth,
+        ]);
+        await node.Launch();
+        var refusal = await Assert.ThrowsAsync<BrokerUnreachableException>(() => ShowAsync(issuer.Token(algorithm: "none")));
+        Assert.IsType<AuthenticationFailureException>(refusal.InnerException);
+        await using var client = await ShowAsync(issuer.Token());
+        await client.Channel.QueueDeclareAsync("mine");
+        await client.Channel.BasicPublishAsync("", "mine", mandatory: true, new BasicProperties { UserId = "alice" }, "signed"u8.ToArray());
+        Assert.Equal("signed", await client.GetAsync("mine"));
+
+        Task<AmqpClient> ShowAsync(string token) => AmqpClient.ConnectAsync($"amqp://any:{token}@127.0.0.1:{_port + 3}");
+    }
+
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     private static async Task AssertRefusedAsync(AmqpClient client, Func<Task> call)

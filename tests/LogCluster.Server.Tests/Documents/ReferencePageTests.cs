@@ -18,6 +18,7 @@ public sealed class ReferencePageTests
     /// <summary>An instrument does not declare its labels, so these are the labels of those that an idle node does not measure.</summary>
     private static readonly (string Labels, string[] Instruments)[] UnseenLabels =
     [
+        ("", ["amqp.connections", "amqp.blocked.connections", "amqp.published", "amqp.unroutable", "amqp.refused", "amqp.delivered"]),
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),
@@ -143,7 +144,7 @@ public sealed class ReferencePageTests
     public async Task The_page_of_metrics_is_current()
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-metrics-");
-        var config = NodeConfig.Of(("listeners", "PLAINTEXT://127.0.0.1:0"));
+        var config = NodeConfig.Of(("listeners", "PLAINTEXT://127.0.0.1:0"), ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"));
         var rows = new List<string[]>();
         using var metrics = new MetricsCollector();
         ProcessMetrics.Observe(metrics);

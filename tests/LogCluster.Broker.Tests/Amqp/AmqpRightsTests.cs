@@ -1,0 +1,176 @@
+using LogCluster.Amqp.Wire;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core.Security;
+using LogCluster.Simulation.Amqp;
+using static LogCluster.Broker.Tests.Support.AclRequests;
+
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>The user shop may do everything with topics and groups, until a test denies something.</summary>
+public sealed class AmqpRightsTests : IDisposable
+{
+    private static readonly (string, string) Listener = ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}");
+
+    private readonly TestBroker _broker = new([.. WithLogins, Listener]);
+
+    public void Dispose() => _broker.Dispose();
+
+    [Theory]
+    [InlineData("guest", "guest")]
+    [InlineData("shop", "wrong")]
+    public void Wrong_credentials_are_refused(string user, string password) =>
+        _broker.Run(async () => Assert.Equal(403, await _broker.OpenAmqpAsync(new(user, password)).RefusalAsync()));
+
+    [Fact]
+    public void A_message_names_no_other_user() =>
+        Run(
+            async (shop, _) =>
+            {
+                Assert.True(await shop.PublishAsync("events", "", "", new() { ["user-id"] = "shop" }));
+                Assert.Equal(406, await shop.PublishAsync("events", "", "", new() { ["user-id"] = "admin" }).RefusalAsync());
+            }
+        );
+
+    [Theory]
+    [InlineData("", 12)]
+    [InlineData("010000000F4240CE", 1)] // It announces a megabyte.
+    [InlineData("010001000000050014000A00CE", 1)] // It opens a channel.
+    public void A_stranger_gets_little_time_and_nothing_but_the_login(string frame, int secondsMax) =>
+        _broker.Run(async () =>
+        {
+            using var client = new AmqpClient(await _broker.OpenChannelAsync(AmqpClient.Port), _broker.ClientTime);
+            client.Send([.. AmqpFraming.ProtocolHeader, .. Convert.FromHexString(frame)]);
+            await client.Control.ReplyAsync();
+            await _broker.Delay(TimeSpan.FromSeconds(secondsMax));
+            Assert.IsAssignableFrom<IOException>(client.Control.End);
+            Assert.Equal(0, _broker.Node.Budgets!.AmqpObjects.UsedBytes);
+        });
+
+    [Theory]
+    [InlineData(AclOperation.Create, "new", "queue.declare", "new")]
+    [InlineData(AclOperation.Create, "new", "exchange.declare", "new", "topic")]
+    [InlineData(AclOperation.Read, "jobs", "basic.get", "jobs")]
+    [InlineData(AclOperation.Read, "jobs", "basic.consume", "jobs")]
+    [InlineData(AclOperation.Read, "jobs", "queue.purge", "jobs")]
+    [InlineData(AclOperation.Read, "events", "queue.bind", "jobs", "events")]
+    [InlineData(AclOperation.Write, "jobs", "queue.unbind", "jobs", "events")]
+    [InlineData(AclOperation.Delete, "jobs", "queue.delete", "jobs")]
+    [InlineData(AclOperation.Delete, "events", "exchange.delete", "events")]
+    public void A_method_needs_its_right_and_the_denial_is_audited(
+        AclOperation right,
+        string topic,
+        string method,
+        params string[] names
+    ) =>
+        Run(
+            async (shop, _) =>
+            {
+                await DenyAsync(right, Resource.Topic(topic));
+                _broker.Log.Clear();
+                Assert.Equal(403, await shop.CallAsync(method, [.. names]).RefusalAsync());
+                AssertAudited(topic);
+            }
+        );
+
+    [Theory]
+    [InlineData("", "jobs")]
+    [InlineData("events", "events")]
+    public void A_revoked_right_ends_a_publisher(string exchange, string topic) =>
+        Run(
+            async (shop, admin) =>
+            {
+                await shop.PublishAsync(exchange, "jobs", "allowed");
+                await DenyAsync(AclOperation.Write, Resource.Topic(topic));
+                Assert.Equal(403, await shop.PublishAsync(exchange, "jobs", "denied").RefusalAsync());
+                Assert.Equal(["allowed"], await admin.DrainAsync("jobs"));
+            }
+        );
+
+    [Fact]
+    public void A_revoked_right_ends_a_consumer_and_its_message_stays() =>
+        Run(
+            async (shop, admin) =>
+            {
+                await shop.ConsumeAsync("jobs", noAck: true);
+                await DenyAsync(AclOperation.Read, Resource.Group("jobs"));
+                await admin.FillAsync("jobs", "secret");
+                Assert.Equal(403, await shop.NextAsync().RefusalAsync());
+                Assert.Equal(["secret"], await admin.DrainAsync("jobs"));
+            }
+        );
+
+    [Fact]
+    public void A_binding_is_audited_and_ends_with_the_rights_of_its_maker() =>
+        Run(
+            async (_, admin) =>
+            {
+                AssertAudited("bound queue 'jobs'");
+                await admin.PublishAsync("events", "", "allowed");
+                await DenyAsync(AclOperation.Read, Resource.Topic("events"));
+                await admin.PublishAsync("events", "", "secret");
+                Assert.Equal(["allowed"], await admin.DrainAsync("jobs"));
+            }
+        );
+
+    [Fact]
+    public void A_quota_holds_back_publishes_but_no_heartbeats_or_acknowledgements() =>
+        Run(
+            async (shop, admin) =>
+            {
+                await admin.FillAsync(await admin.DeclareAsync("inbox"), "first", "second");
+                await shop.ConsumeAsync("inbox", prefetch: 1);
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "producer_byte_rate", 1_000), 1));
+                var publishing = shop.FillAsync("jobs", Enumerable.Repeat(new string('x', 5_000), 12));
+                await _broker.Delay(TimeSpan.FromSeconds(20));
+                shop.Ack(await shop.NextAsync());
+                Assert.Equal("second", (await shop.NextAsync(TimeSpan.FromSeconds(1)))?["body"]);
+                Assert.InRange(await admin.CountAsync("jobs"), 3, 9);
+                Assert.True(shop.Client.HeartbeatCount >= 19);
+                await publishing;
+            }
+        );
+
+    [Fact]
+    public void A_quota_holds_back_deliveries() =>
+        Run(
+            async (shop, admin) =>
+            {
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "consumer_byte_rate", 1_000), 1));
+                await admin.FillAsync("jobs", Enumerable.Repeat(new string('x', 1_000), 80));
+                await shop.ConsumeAsync("jobs", noAck: true);
+                await _broker.Delay(TimeSpan.FromSeconds(20));
+                Assert.InRange(shop.Pushes.Count, 15, 50);
+                await _broker.Delay(TimeSpan.FromSeconds(80));
+                Assert.Equal(80, shop.Pushes.Count);
+            }
+        );
+
+    /// <summary>Runs with channels of shop and of admin, after shop has bound the queue jobs to the exchange events.</summary>
+    private void Run(Func<AmqpChannel, AmqpChannel, Task> scenario) =>
+        _broker.Run(async () =>
+        {
+            await AsAdminAsync(kafka =>
+                kafka.AddAclsAsync(
+                    Allow(AclOperation.All, Resource.Topic("*"), "shop"),
+                    Allow(AclOperation.All, Resource.Group("*"), "shop")
+                )
+            );
+            var shop = await _broker.OpenAmqpAsync(new("shop", "p", HeartbeatSeconds: 2));
+            await shop.DeclareExchangeAsync("events", "fanout");
+            await shop.BindAsync(await shop.DeclareAsync("jobs"), "events");
+            await scenario(shop, await _broker.OpenAmqpAsync(new("admin", "p")));
+        });
+
+    private Task DenyAsync(AclOperation operation, Resource resource) =>
+        AsAdminAsync(kafka => kafka.AddAclsAsync(Deny(operation, resource) with { Principal = "User:shop" }));
+
+    private async Task AsAdminAsync(Func<TestConnection, Task> call)
+    {
+        using var kafka = await _broker.ConnectAsync();
+        await kafka.LogInAsync("admin");
+        await call(kafka);
+    }
+
+    private void AssertAudited(string text) =>
+        Assert.Matches($"User:shop .*{text}", string.Join('\n', _broker.Log.Where(entry => entry.Area == "audit")));
+}
