@@ -20,6 +20,7 @@ namespace LogCluster.Amqp.Topologies;
 internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, LeaderRouter router)
 {
     private const string IdKey = "amqp.queue.id";
+    private const int PlacementRetryMs = 500;
 
     /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
     public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => image.ConfigsOf(resource).GetValueOrDefault(IdKey);
@@ -122,6 +123,13 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
                 : null;
         var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
         var created = (await node.Topics.CreateAsync(sender, new() { Topics = [TopicFor(queue)] })).Topics[0];
+        // The brokers are enough, but one takes no replicas for now. A client would take 406 for its own mistake.
+        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= TopicFor(queue).ReplicationFactor)
+        {
+            await node.PauseAsync(PlacementRetryMs);
+            return null;
+        }
+
         return created.ErrorCode switch
         {
             ErrorCode.None or ErrorCode.TopicAlreadyExists => FindOwnTopic(queue) is null ? null : new(),

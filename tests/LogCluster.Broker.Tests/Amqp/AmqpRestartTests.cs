@@ -36,6 +36,22 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
+    public void A_declaration_waits_while_another_node_stops()
+    {
+        using var cluster = AmqpNodes.Three();
+        var (staying, leaving) = (cluster.ActiveController(), (cluster.ActiveController() % 3) + 1);
+        cluster.RunAmqp(staying, async channel =>
+        {
+            await channel.DeclareAsync("early");
+            _ = cluster.End(leaving);
+            while (!cluster.Image.Brokers[new(leaving)].IsInControlledShutdown)
+                await cluster.Delay(TimeSpan.FromMilliseconds(1));
+            cluster.Machine(leaving).Pause(TimeSpan.FromSeconds(2));
+            await channel.FillAsync(await channel.DeclareAsync("jobs"), "taken");
+        });
+    }
+
+    [Fact]
     public void A_message_counts_as_redelivered_although_the_state_of_its_queue_is_lost()
     {
         using var broker = AmqpNodes.One(("share.coordinator.state.topic.num.partitions", "1"));

@@ -8,7 +8,7 @@ internal sealed class AmqpDeclarer(ClusterWorkload workload, AmqpLedger ledger) 
     private const string Exchange = "amq.topic";
 
     /// <summary>Longer than all faults of a seed together.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan OutageMax = TimeSpan.FromMinutes(4);
 
     private int _round;
 
@@ -58,10 +58,10 @@ internal sealed class AmqpDeclarer(ClusterWorkload workload, AmqpLedger ledger) 
         Leftovers.Add(queue);
         await first.DeclareAsync(queue);
         await first.ConsumeAsync(queue, noAck: true);
-        if (await second.PublishAsync("", queue, queue) && (await first.NextAsync(Patience))?["body"] != queue)
+        if (await second.PublishAsync("", queue, queue) && (await first.NextAsync(OutageMax))?["body"] != queue)
             throw World.Fail($"the new queue {queue} lacks its confirmed message");
         await second.CallAsync("queue.delete", queue);
-        while ((await first.NextAsync(Patience) ?? throw World.Fail($"the consumer of {queue} was not cancelled")).HasContent)
+        while ((await first.NextAsync(OutageMax) ?? throw World.Fail($"the consumer of {queue} was not cancelled")).HasContent)
         {
             // A fail-over may repeat the message.
         }
@@ -85,7 +85,7 @@ internal sealed class AmqpDeclarer(ClusterWorkload workload, AmqpLedger ledger) 
         var confirms = await Task.WhenAll(Enumerable.Range(0, 4).Select(number => second.PublishAsync("", queue, $"{number}")));
         for (var number = 0; number < 2 && confirms[number]; number++)
         {
-            var push = await first.NextAsync(Patience);
+            var push = await first.NextAsync(OutageMax);
             if (push is { Name: "basic.cancel" } && ledger.Weather != AmqpWeather.Calm)
                 break;
             if (push?["body"] != $"{number}")
