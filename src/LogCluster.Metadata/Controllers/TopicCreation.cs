@@ -27,8 +27,15 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
 
     public MetadataDecision<CreateTopicsResponse> Decide(CreateTopicsRequest request)
     {
+        // Sorting the names of all topics would cost each request milliseconds.
+        var wanted = request
+            .Topics.Select(topic => topic.Name)
+            .Where(TopicNames.CanCollide)
+            .Select(TopicNames.Normalize)
+            .ToHashSet(StringComparer.Ordinal);
+        var similar = wanted.Count == 0 ? [] : _image.Topics.Keys.Where(name => wanted.Contains(TopicNames.Normalize(name)));
         // An ordinary topic must not take the place of an internal one that does not exist yet.
-        foreach (var name in _image.Topics.Keys.Where(TopicNames.CanCollide).Concat(InternalTopic.All.Select(topic => topic.Name)))
+        foreach (var name in similar.Concat(InternalTopic.All.Select(topic => topic.Name)))
             _collisions[TopicNames.Normalize(name)] = name;
         var duplicates = request
             .Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal)

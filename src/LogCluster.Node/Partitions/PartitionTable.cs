@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Runtime.CompilerServices;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
@@ -46,6 +47,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Where an operator wants replicas that are not here yet (KIP-113).</summary>
     private readonly SortedDictionary<TopicPartition, Uuid> _preferredDirectories = [];
 
+    /// <summary>Keeps the order between two changes, since each checkpoint needs it. A change replaces the box.</summary>
+    private volatile StrongBox<Partition[]?> _sorted = new();
+
     private MetadataImage _image = MetadataImage.Empty;
 
     public LogDirectorySet Directories => directories;
@@ -73,7 +77,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     private long WallClockMs => context.Time.WallClockMs();
 
     /// <summary>The partitions on this node, in order of topic and partition.</summary>
-    public IReadOnlyList<Partition> All => [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
+    public IReadOnlyList<Partition> All => _sorted.Value ??= [.. _byName.Values.OrderBy(partition => partition.TopicPartition)];
 
     public int Count => _byName.Count;
 
@@ -321,6 +325,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         indexes.Add(name.Partition);
         _byId[(topicId, name.Partition)] = partition;
         _byName[name] = partition;
+        _sorted = new();
         return partition;
     }
 
@@ -450,6 +455,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         _indexes[partition.TopicId].Remove(partition.TopicPartition.Partition);
         _byId.TryRemove((partition.TopicId, partition.TopicPartition.Partition), out _);
         _byName.TryRemove(partition.TopicPartition, out _);
+        _sorted = new();
         partition.Close();
         RoleChanged?.Invoke(partition);
     }

@@ -69,7 +69,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
                 if (isOver && round.Count == targets.Count && reader.IsUnchangedSince(round))
                     return Complete(round, reader, client, options);
                 if (isOver)
-                    targets.MakeAllDue();
+                    targets.EndWait();
             }
             catch
             {

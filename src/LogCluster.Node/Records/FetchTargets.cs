@@ -15,7 +15,12 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
     /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no
     /// target, such as a new log start offset.
     /// </summary>
-    private static readonly TimeSpan FullReadInterval = TimeSpan.FromMilliseconds(100);
+    private const int FullReadIntervalMs = 100;
+
+    /// <summary>The same for a large session, whose full read takes milliseconds. An idle follower fetches just as often.</summary>
+    private const int LargeFullReadIntervalMs = 500;
+
+    private const int LargeCount = 500;
 
     private readonly List<FetchTarget> _all = [];
     private readonly List<FetchTarget> _due = [];
@@ -34,6 +39,8 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
 
     /// <summary>True if the current fetch must end its wait.</summary>
     public bool IsInterrupted => _isInterrupted;
+
+    private bool IsLarge => Count >= LargeCount;
 
     public FetchTarget Add(FetchKey key, FetchPosition wanted)
     {
@@ -69,6 +76,15 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
 
     public void MakeAllDue() => _all.ForEach(MakeDue);
 
+    /// <summary>
+    /// A wait ends with a full read. But each new partition interrupts its follower's fetch, too often for a large session.
+    /// </summary>
+    public void EndWait()
+    {
+        if (!IsInterrupted || !IsLarge)
+            MakeAllDue();
+    }
+
     /// <summary>Ends the long poll of the current fetch. From any thread.</summary>
     public void Interrupt()
     {
@@ -80,7 +96,7 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
     public void BeginFetch()
     {
         _isInterrupted = false;
-        if (time.GetElapsedTime(_allDueAt) < FullReadInterval)
+        if (time.GetElapsedTime(_allDueAt).TotalMilliseconds < (IsLarge ? LargeFullReadIntervalMs : FullReadIntervalMs))
             return;
         _allDueAt = time.GetTimestamp();
         MakeAllDue();

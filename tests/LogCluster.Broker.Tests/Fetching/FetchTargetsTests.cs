@@ -49,11 +49,28 @@ public sealed class FetchTargetsTests : IDisposable
         Assert.True(_targets.WaitAsync().IsCompleted);
     }
 
-    [Fact]
-    public void All_partitions_are_read_after_a_tenth_of_a_second()
+    [Theory]
+    [InlineData(100, 100)]
+    [InlineData(1_000, 500)]
+    public void All_partitions_are_read_from_time_to_time_and_many_less_often(int count, int intervalMs)
     {
-        _time.Advance(TimeSpan.FromMilliseconds(100));
+        _targets.Remove([.. _partitions.Skip(count).Select(partition => partition.Target)]);
+        _time.Advance(TimeSpan.FromMilliseconds(intervalMs - 1));
         _targets.BeginFetch();
+        Assert.Empty(Due);
+        _time.Advance(TimeSpan.FromMilliseconds(1));
+        _targets.BeginFetch();
+        Assert.Equal(Enumerable.Range(0, count), Due);
+    }
+
+    [Fact]
+    public void A_wait_ends_with_a_full_read_unless_a_new_partition_interrupts_it()
+    {
+        _targets.Interrupt();
+        _targets.EndWait();
+        Assert.Empty(Due);
+        _targets.BeginFetch();
+        _targets.EndWait();
         Assert.Equal(Enumerable.Range(0, 1_000), Due);
     }
 
