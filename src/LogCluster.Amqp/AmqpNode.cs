@@ -22,6 +22,7 @@ namespace LogCluster.Amqp;
 public sealed class AmqpNode : ILinkReceiver
 {
     private const int UpkeepIntervalMs = 1_000;
+    private const int UpkeepRestMsMax = 10_000;
 
     /// <summary>How long a stop waits until the acknowledgements of its clients are stored.</summary>
     private const int DrainMsMax = 3_000;
@@ -150,19 +151,25 @@ public sealed class AmqpNode : ILinkReceiver
     private async Task<Gateway?> OpenGatewayAsync() =>
         await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _gateway;
 
-    /// <summary>Runs some work over all queues after each change that may concern them, and until it returns true.</summary>
+    /// <summary>
+    /// Runs some work over all queues after each change that may concern them, and until it returns true. Clients cause changes all the
+    /// time, so it rests for a millisecond for each topic, unless a broker comes or goes.
+    /// </summary>
     private async Task RepeatAsync(Func<Task<bool>> work)
     {
-        for ((object, object, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(UpkeepIntervalMs))
+        var restEndMs = long.MinValue;
+        for ((object, object Brokers, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(UpkeepIntervalMs))
         {
-            (object, object, long, long) inputs = (
+            (object, object Brokers, long, long) inputs = (
                 _node.Image.Topics,
                 _node.Image.Brokers,
                 _gateway.Topology.AppliedOffset,
                 _owners.EndedCount
             );
-            if (inputs != done)
-                done = await work() ? inputs : null;
+            if (inputs == done || (inputs.Brokers == done?.Brokers && _node.MonotonicMs < restEndMs))
+                continue;
+            done = await work() ? inputs : null;
+            restEndMs = _node.MonotonicMs + Math.Min(_node.Image.Topics.Count, UpkeepRestMsMax);
         }
     }
 

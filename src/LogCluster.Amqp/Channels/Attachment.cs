@@ -1,5 +1,6 @@
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
@@ -15,8 +16,6 @@ namespace LogCluster.Amqp.Channels;
 /// </summary>
 internal sealed class Attachment : ILinkReceiver
 {
-    private const int RetryPauseMsMax = 200;
-
     private readonly ChannelConsumers _channel;
     private readonly Session _session;
     private readonly int _partition;
@@ -191,7 +190,7 @@ internal sealed class Attachment : ILinkReceiver
         if (monotonicMs >= _retryAtMs)
         {
             owner = Queue.OwnerOf(_partition, _session.Node);
-            _retryPauseMs = Math.Min((2 * _retryPauseMs) + 2, RetryPauseMsMax);
+            _retryPauseMs = RetryPauses.After(_retryPauseMs);
             _retryAtMs = monotonicMs + _retryPauseMs;
         }
 

@@ -17,8 +17,6 @@ namespace LogCluster.Amqp.Publishing;
 /// </summary>
 internal abstract class QueueWriter(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
 {
-    private const int RetryPauseMsMax = 200;
-
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
 
@@ -88,7 +86,7 @@ internal abstract class QueueWriter(AmqpQueue queue, TopologyCopy topology, Amqp
     {
         try
         {
-            for (var pauseMs = 5; !node.IsStopped; pauseMs = Math.Min(2 * pauseMs, RetryPauseMsMax))
+            for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
             {
                 if (await TryWriteAsync(batch) is var (takenCount, reason))
                 {

@@ -37,7 +37,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
         where T : class
     {
         var endMs = node.MonotonicMs + PatienceMs;
-        for (var pauseMs = 2; ; pauseMs = Math.Min(2 * pauseMs, 4 * CheckIntervalMs))
+        for (var pauseMs = 2; ; pauseMs = RetryPauses.After(pauseMs))
         {
             if (await attempt() is { } result)
                 return result;
@@ -61,7 +61,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
             else if (IsOver(waiter.EndMs, waiter.NeedsClient))
                 waiter.Done.SetException(Failure(waiter.Awaited));
             else
-                alarm.WakeBy(node.MonotonicMs + CheckIntervalMs);
+                alarm.WakeBy(node.MonotonicMs + CheckPauseMsOf(waiter));
         }
 
         _waiters.RemoveAll(waiter => waiter.Done.Task.IsCompleted);
@@ -71,14 +71,29 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     {
         if (condition())
             return Task.CompletedTask;
-        _waiters.Add(new(condition, awaited, endMs, needsClient, new(TaskCreationOptions.RunContinuationsAsynchronously)));
+        _waiters.Add(
+            new(condition, awaited, node.MonotonicMs, endMs, needsClient, new(TaskCreationOptions.RunContinuationsAsynchronously))
+        );
         return _waiters[^1].Done.Task;
     }
+
+    /// <summary>A long wait for the cluster is checked less often, because thousands of connections may share it.</summary>
+    private long CheckPauseMsOf(Waiter waiter) =>
+        waiter is { EndMs: long.MaxValue, NeedsClient: true }
+            ? CheckIntervalMs
+            : Math.Clamp((node.MonotonicMs - waiter.StartMs) / 3, CheckIntervalMs, RetryPauses.LongestMs);
 
     private bool IsOver(long endMs, bool needsClient) =>
         node.IsStopped || node.MonotonicMs >= (needsClient ? Math.Min(endMs, _abandonedEndMs) : endMs);
 
     private static AmqpException Failure(string awaited) => new(ReplyCode.InternalError, $"the node has waited too long for {awaited}");
 
-    private sealed record Waiter(Func<bool> Condition, string Awaited, long EndMs, bool NeedsClient, TaskCompletionSource Done);
+    private sealed record Waiter(
+        Func<bool> Condition,
+        string Awaited,
+        long StartMs,
+        long EndMs,
+        bool NeedsClient,
+        TaskCompletionSource Done
+    );
 }

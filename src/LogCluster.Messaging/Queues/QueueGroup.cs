@@ -112,4 +112,10 @@ public sealed record QueueServices(
     public MetadataImage Image => Replication.Image;
 
     public NodeConfig Config => Live.Current;
+
+    /// <summary>
+    /// Stretches the pauses of work that all queues repeat, in a cluster with thousands of topics. Otherwise their retries would starve
+    /// the coordinator that they wait for.
+    /// </summary>
+    public int PauseFactor => Math.Clamp(Image.Topics.Count / 500, 1, 15);
 }

@@ -41,7 +41,7 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
         while (true)
         {
             var hasChanged = await _changes.WaitForAsync(seen + 1, pause) == WaitOutcome.Reached;
-            if (await _changes.WaitForAsync(long.MaxValue, FirstPause) == WaitOutcome.Closed)
+            if (await _changes.WaitForAsync(long.MaxValue, services.PauseFactor * FirstPause) == WaitOutcome.Closed)
                 return;
             seen = _changes.Current;
             var shards = await coordinator.FindUnloadedAsync();

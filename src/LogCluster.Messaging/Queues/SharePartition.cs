@@ -152,7 +152,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         var hasCoordinator = services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
         NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || MayPass(error));
         if (_window is null)
-            await PauseAsync(error == ErrorCode.InvalidRequest ? 10 * RetryPause : RetryPause);
+            await PauseAsync(error == ErrorCode.InvalidRequest ? 10 * RetryPause : services.PauseFactor * RetryPause);
     }
 
     public void Close()
@@ -431,7 +431,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
             if (!MayPass(error) || IsClosed)
                 return error;
-            await PauseAsync(RetryPause);
+            await PauseAsync(services.PauseFactor * RetryPause);
         }
     }
 
