@@ -13,8 +13,13 @@ internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, Time
     /// <summary>Null if the arguments are wrong.</summary>
     public static Options? TryParse(string[] args)
     {
-        // Without names, the sample would repeat what the others do.
-        var options = new Options([.. Scenario.All.Where(scenario => scenario is not Sample)], Random.Shared.Next(1_000_000), null, false);
+        // Without names, the sample would repeat what the others do, and the crowd would take too long.
+        var options = new Options(
+            [.. Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd))],
+            Random.Shared.Next(1_000_000),
+            null,
+            false
+        );
         for (var i = 0; i + 1 < args.Length; i += 2)
         {
             var value = args[i + 1];

@@ -17,7 +17,6 @@ if (options.ComparesKafka && KafkaTools.Missing is { } missing)
 }
 
 var artifacts = Path.Combine(Repository.Root, "artifacts/chaos");
-Product[] products = options.ComparesKafka ? [new OwnProduct(), new KafkaProduct()] : [new OwnProduct()];
 var network = await Network.CreateAsync(Cluster.Size);
 var report = new Report(artifacts, Environment.GetEnvironmentVariable("CHAOS_MISTAKE") ?? "");
 var clock = Stopwatch.StartNew();
@@ -32,8 +31,10 @@ do
             continue;
         }
 
-        // The files of a secured scenario have a key that Kafka does not know.
-        foreach (var product in products.Where(product => product is OwnProduct || !scenario.IsSecured))
+        var own = new OwnProduct(scenario.Launcher);
+        Product[] products = options.ComparesKafka ? [own, new KafkaProduct()] : [own];
+        // The files of a secured scenario have a key that Kafka does not know, and Kafka has no AMQP.
+        foreach (var product in products.Where(product => product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp)))
         {
             var directory = Path.Combine(artifacts, $"{scenario.Name}-{seed}{(product is KafkaProduct ? "-kafka" : "")}");
             Console.WriteLine($"running {scenario.Name} on {product.Name}, seed {seed}");

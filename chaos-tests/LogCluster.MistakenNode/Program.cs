@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Runtime;
 using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.MistakenNode;
@@ -7,7 +8,7 @@ using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging.Abstractions;
 
 // Runs a real node with a mistake, to show that the chaos tests notice it. usage: LogCluster.MistakenNode [--set KEY=VALUE]...
-// CHAOS_MISTAKE names the mistake: one of the simulator's for clusters, or skips-the-flush.
+// CHAOS_MISTAKE names the mistake: one of the simulator's for clusters, one for AMQP below, or skips-the-flush.
 var mistake = Environment.GetEnvironmentVariable("CHAOS_MISTAKE");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
 if (
@@ -22,6 +23,14 @@ if (
     return 2;
 }
 
+var amqp = mistake switch
+{
+    "confirms-a-failed-write" => new AmqpRules { ConfirmsOnlyCommitted = false },
+    "repeats-a-write-as-a-new-one" => new AmqpRules { RetriesIdempotently = false },
+    "drops-the-messages-of-a-lost-node" => new AmqpRules { RequeuesForLostNodes = false },
+    "forgets-settlements-at-a-fail-over" => new AmqpRules { RepeatsSettlements = false },
+    _ => null,
+};
 var skipsFlush = mistake == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
 var node = new BrokerNode(
@@ -34,7 +43,7 @@ var node = new BrokerNode(
     null
 )
 {
-    Probe = ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
+    Probe = amqp is not null ? new() { Amqp = amqp } : ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
 };
 await node.StartAsync(Environment.CurrentDirectory);
 Console.WriteLine(

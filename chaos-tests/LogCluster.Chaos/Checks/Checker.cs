@@ -21,6 +21,7 @@ internal static class Checker
         ("committed offset went back", CommittedOffsetRules.Setbacks),
         ("broken queue", DeliveryRules.OfQueue),
         ("broken exchange", DeliveryRules.OfExchange),
+        ("broken AMQP queue", AmqpQueueRules.Violations),
         ("unavailability", Availability.Violations),
         ("non-convergence", ConvergenceRules.Violations),
         ("node ended", ConvergenceRules.EndedNodes),

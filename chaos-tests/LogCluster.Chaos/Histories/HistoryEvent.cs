@@ -20,6 +20,9 @@ namespace LogCluster.Chaos.Histories;
 [JsonDerivedType(typeof(QueueDrained), "drained")]
 [JsonDerivedType(typeof(Scheduled), "scheduled")]
 [JsonDerivedType(typeof(ExchangeDrained), "arrived")]
+[JsonDerivedType(typeof(AmqpConfirmed), "confirmed")]
+[JsonDerivedType(typeof(AmqpReceived), "received")]
+[JsonDerivedType(typeof(AmqpDisconnected), "disconnected")]
 [JsonDerivedType(typeof(FaultInjected), "fault")]
 [JsonDerivedType(typeof(ReplicasInSync), "inSync")]
 [JsonDerivedType(typeof(ClientEnded), "clientEnded")]
@@ -115,6 +118,16 @@ internal sealed record Scheduled(string Value, long DueMs, bool IsOwed, bool IsC
 internal sealed record ExchangeDrained(Arrival[] Arrivals) : HistoryEvent;
 
 internal sealed record Arrival(string Value, long AtMs);
+
+/// <summary>An AMQP publisher got the confirms for a run of numbered messages.</summary>
+internal sealed record AmqpConfirmed(string Queue, int First, int Count, long WaitMs) : HistoryEvent;
+
+/// <summary>An AMQP consumer got a run of messages. Connections count from 1.</summary>
+/// <param name="IsSettled">It acknowledged or rejected them. Otherwise it held them until its connection ended.</param>
+internal sealed record AmqpReceived(string Queue, int Connection, int First, int Count, bool IsRedelivered, bool IsSettled) : HistoryEvent;
+
+/// <param name="Reason">Null if the node confirmed the client's close.</param>
+internal sealed record AmqpDisconnected(int Connection, string? Reason) : HistoryEvent;
 
 /// <summary>A consumer committed an offset.</summary>
 internal sealed record OffsetCommit(string Group, string Partition, long Offset, long StartMs, long EndMs, Outcome Outcome) : HistoryEvent;

@@ -15,7 +15,9 @@ internal sealed class Cluster : IAsyncDisposable
 
     private const string ClusterId = "Y2hhb3MtdGVzdHMtY2x1cw";
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
-    private static readonly string[] Common =
+
+    /// <summary>Few partitions and short timers, so that a trial takes seconds.</summary>
+    public static readonly string[] QuickSettings =
     [
         "default.replication.factor=3",
         "offsets.topic.replication.factor=3",
@@ -80,7 +82,6 @@ internal sealed class Cluster : IAsyncDisposable
             [
                 $"controller.quorum.bootstrap.servers={string.Join(',', ids.Select(Node.ControllerOf))}",
                 "controller.quorum.auto.join.enable=true",
-                .. Common,
                 .. settings,
             ];
             foreach (var id in ids)

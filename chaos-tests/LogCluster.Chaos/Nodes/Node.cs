@@ -6,6 +6,10 @@ namespace LogCluster.Chaos.Nodes;
 internal sealed class Node : IAsyncDisposable
 {
     public const int Port = 9292;
+    public const int AmqpPort = 9272;
+
+    /// <summary>In a setting, it stands for the address of each node.</summary>
+    public const string AddressMark = "{address}";
     private const int ControllerPort = 9293;
 
     private readonly Product _product;
@@ -35,7 +39,7 @@ internal sealed class Node : IAsyncDisposable
             $"listeners=PLAINTEXT://{Address}:{Port},CONTROLLER://{Controller}",
             "controller.listener.names=CONTROLLER",
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            .. settings,
+            .. settings.Select(setting => setting.Replace(AddressMark, Address, StringComparison.Ordinal)),
         ];
     }
 
@@ -48,6 +52,9 @@ internal sealed class Node : IAsyncDisposable
     public IReadOnlyList<string> LogDirectories { get; }
 
     public PreloadedFaults Faults { get; }
+
+    /// <summary>0 while it is down.</summary>
+    public long ResidentBytes => _process is { HasEnded: false } process ? process.ResidentBytes : 0;
 
     public static string ControllerOf(int id) => $"{Network.AddressOf(id)}:{ControllerPort}";
 

@@ -15,14 +15,15 @@ internal abstract class Product(string name, int stopExitCode)
     public abstract string[] Serve(string directory, string[] settings);
 }
 
-internal sealed class OwnProduct() : Product("LogCluster", stopExitCode: 0)
+/// <param name="through">A command that starts each node.</param>
+internal sealed class OwnProduct(params string[] through) : Product("LogCluster", stopExitCode: 0)
 {
     private static readonly string Executable = Environment.GetEnvironmentVariable("CHAOS_SERVER") ?? Executables.Server;
 
     public override string[] Format(string directory, string[] settings, string[] options) =>
         [Executables.Server, "format", .. options, .. NodeProcess.Set(settings)];
 
-    public override string[] Serve(string directory, string[] settings) => [Executable, .. NodeProcess.Set(settings)];
+    public override string[] Serve(string directory, string[] settings) => [.. through, Executable, .. NodeProcess.Set(settings)];
 }
 
 /// <summary>Apache Kafka, with a small heap.</summary>

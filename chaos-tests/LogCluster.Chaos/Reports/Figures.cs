@@ -63,7 +63,9 @@ internal sealed record Figures(
         );
 
     public override string ToString() =>
-        $"{Faults} faults; {Acknowledged:N0} records acknowledged with acks=all, {Unknown:N0} with an unknown outcome, "
-        + $"{LeaderOnlyLost:N0} of {LeaderOnly:N0} with acks=1 lost; {Read:N0} read, {Commits:N0} commits, "
-        + $"{Transactions:N0} transactions; longest wait {LongestWaitMs / 1000.0:F1} s, by {Waiting}";
+        Acknowledged + Unknown == 0
+            ? $"{Faults} faults"
+            : $"{Faults} faults; {Acknowledged:N0} records acknowledged with acks=all, {Unknown:N0} with an unknown outcome, "
+                + $"{LeaderOnlyLost:N0} of {LeaderOnly:N0} with acks=1 lost; {Read:N0} read, {Commits:N0} commits, "
+                + $"{Transactions:N0} transactions; longest wait {LongestWaitMs / 1000.0:F1} s, by {Waiting}";
 }

@@ -51,6 +51,8 @@ internal sealed class Report(string directory, string mistake)
                 + $"seed {result.Trial.Seed}: {result.Figures}"
         );
         Say($"  {string.Join("; ", history.Of<FaultInjected>().Select(fault => $"{fault.Name}, {fault.Target}"))}");
+        foreach (var line in AmqpFigures.Of(history))
+            Say($"  {line}");
         if (mistake.Length > 0 && result.IsOwn)
             Say($"  the nodes had the mistake {mistake} on purpose");
         if (history.Of<Interrupted>().Any())

@@ -15,8 +15,8 @@ internal sealed class Sample : Scenario
 
     public override TimeSpan SilenceMax => Others.Max(other => other.SilenceMax);
 
-    /// <summary>Without the second scenario of power losses, whose settings contradict those of the first.</summary>
-    private IEnumerable<Scenario> Others => All.Where(other => other is not (Sample or JournaledPowerLosses));
+    /// <summary>Without the second scenario of power losses, whose settings contradict those of the first, and without AMQP.</summary>
+    private IEnumerable<Scenario> Others => All.Where(other => other is not (Sample or JournaledPowerLosses or Amqp));
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {

@@ -18,6 +18,8 @@ internal abstract class Scenario
         new Clocks(),
         new Changes(),
         new Secured(),
+        new Amqp(),
+        new AmqpCrowd(),
         new Sample(),
     ];
 
@@ -27,11 +29,16 @@ internal abstract class Scenario
     /// <summary>A sentence for the report.</summary>
     public abstract string Summary { get; }
 
-    /// <summary>Settings of the nodes, beyond those of all scenarios.</summary>
+    public virtual string[] BaseSettings => Cluster.QuickSettings;
+
+    /// <summary>Settings of the nodes, beyond <see cref="BaseSettings"/>.</summary>
     public virtual string[] Settings => [];
 
     /// <summary>The nodes have the files of <c>logctl security init</c>, and the clients are an ordinary user.</summary>
     public virtual bool IsSecured => false;
+
+    /// <summary>A command that starts each of our nodes.</summary>
+    public virtual string[] Launcher => [];
 
     public virtual bool NeedsNetwork => false;
 
@@ -43,6 +50,9 @@ internal abstract class Scenario
     /// gives up, and the next one waits until the session of the former has expired.
     /// </summary>
     public virtual TimeSpan SilenceMax => TimeSpan.FromSeconds(30);
+
+    /// <summary>The time between a recovery and the next fault.</summary>
+    public virtual TimeSpan Calm(Random random) => random.Seconds(1, 2);
 
     /// <summary>The next fault is chosen when all replicas are in sync, and injected at once.</summary>
     public abstract IEnumerable<Fault> Plan(Cluster cluster, Random random);

@@ -1,6 +1,5 @@
 using Confluent.Kafka;
 using LogCluster.Chaos.Clients;
-using LogCluster.Chaos.Faults;
 using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
 
@@ -38,7 +37,7 @@ internal static class TrialRun
                 directory,
                 scenario.NeedsSmallDisks,
                 scenario.IsSecured,
-                scenario.Settings,
+                [.. scenario.BaseSettings, .. scenario.Settings],
                 history
             );
             try
@@ -64,19 +63,18 @@ internal static class TrialRun
 
     private static async Task RunAsync(Scenario scenario, Product product, Cluster cluster, Random random, HistoryWriter history)
     {
+        if (scenario is Amqp amqp)
+        {
+            await using var clients = await amqp.StartClientsAsync(cluster, history);
+            await InjectAsync(scenario, cluster, random, history);
+            await clients.StopAsync();
+            return;
+        }
+
         await using var workload = await Workload.StartAsync(cluster, history);
         await using var queue = product is OwnProduct ? await QueueClients.StartAsync(cluster.Bootstrap) : null;
         await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(cluster.Bootstrap, history) : null;
-        using var plan = scenario.Plan(cluster, random).GetEnumerator();
-        while (await cluster.BecomesInSyncAsync(ConvergenceWatch))
-        {
-            history.Add(new ReplicasInSync(HistoryWriter.NowMs));
-            await RealTime.PassAsync(random.Seconds(1, 2));
-            if (!plan.MoveNext())
-                break;
-            await plan.Current.InjectAsync(history);
-        }
-
+        await InjectAsync(scenario, cluster, random, history);
         await Task.WhenAll(
             workload.StopAsync(1.2 * scenario.SilenceMax),
             queue?.StopAsync(history, 2 * scenario.SilenceMax) ?? Task.CompletedTask,
@@ -84,5 +82,18 @@ internal static class TrialRun
         );
         FinalState.Read(cluster, history);
         await FinalState.CompareReplicasAsync(cluster, history);
+    }
+
+    private static async Task InjectAsync(Scenario scenario, Cluster cluster, Random random, HistoryWriter history)
+    {
+        using var plan = scenario.Plan(cluster, random).GetEnumerator();
+        while (await cluster.BecomesInSyncAsync(ConvergenceWatch))
+        {
+            history.Add(new ReplicasInSync(HistoryWriter.NowMs));
+            await RealTime.PassAsync(scenario.Calm(random));
+            if (!plan.MoveNext())
+                break;
+            await plan.Current.InjectAsync(history);
+        }
     }
 }

@@ -1,0 +1,161 @@
+using System.Collections.Concurrent;
+using System.Threading.Channels;
+using LogCluster.Chaos.Histories;
+using LogCluster.Chaos.Nodes;
+using RabbitMQ.Client;
+using RabbitMQ.Client.Events;
+using RabbitMQ.Client.Exceptions;
+
+namespace LogCluster.Chaos.Clients;
+
+/// <summary>
+/// Durable queues, each with a publisher and a consumer of RabbitMQ.Client. They begin on every pair of nodes, and move to the next node
+/// when a connection ends. A consumer rejects some messages, and holds some until its connection ends.
+/// </summary>
+internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
+{
+    private const int QueueCount = Cluster.Size * Cluster.Size;
+    private const int PaceMs = 30;
+    private const int BatchMessages = 3;
+    private const int MessagesPerConnection = 400;
+    private const int HeldEvery = 20;
+    private const int RejectedEvery = 7;
+
+    private readonly List<Task> _publishers = [];
+    private readonly List<Task> _consumers = [];
+
+    /// <summary>True for a message that is settled, and false for one that is only confirmed.</summary>
+    private readonly ConcurrentDictionary<(string Queue, int Number), bool> _isSettled = new();
+    private int _lastConnection;
+    private volatile bool _isStopping;
+    private volatile bool _isDisposed;
+
+    public static async Task<ITrialClients> StartAsync(HistoryWriter history)
+    {
+        var clients = new RabbitClients(history);
+        foreach (var index in Enumerable.Range(0, QueueCount))
+        {
+            clients._publishers.Add(clients.PublishAsync($"queue-{index}", index));
+            clients._consumers.Add(clients.RepeatAsync($"queue-{index}", index / Cluster.Size, clients.ConsumeAsync));
+        }
+
+        await Wait.IsReachedAsync(
+            () => Task.FromResult(clients._isSettled.Where(one => one.Value).DistinctBy(one => one.Key.Queue).Count() == QueueCount),
+            Wait.LongPatience
+        );
+        return clients;
+    }
+
+    public async Task StopAsync()
+    {
+        _isStopping = true;
+        await Wait.UntilAsync(() => _publishers.TrueForAll(task => task.IsCompleted), goal: "a confirm of each queue after the faults");
+        await Wait.IsReachedAsync(() => Task.FromResult(_isSettled.All(one => one.Value)), Wait.Patience);
+        history.Add(new ClientsStopped(HistoryWriter.NowMs));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _isDisposed = true;
+        await Task.WhenAll([.. _publishers, .. _consumers]);
+    }
+
+    private Task PublishAsync(string queue, int firstNode)
+    {
+        var next = 0;
+        return RepeatAsync(queue, firstNode, async visit =>
+        {
+            for (var isLast = false; !isLast; await RealTime.PassAsync(PaceMs))
+            {
+                isLast = _isStopping || _isDisposed;
+                var (numbers, startMs) = (Enumerable.Range(next, BatchMessages).ToList(), HistoryWriter.NowMs);
+                next += BatchMessages;
+                await Task.WhenAll(
+                        numbers.Select(number => visit.Channel.BasicPublishAsync("", queue, BitConverter.GetBytes(number)).AsTask())
+                    )
+                    .WaitAsync(Wait.Patience);
+                history.Add(new AmqpConfirmed(queue, numbers[0], numbers.Count, HistoryWriter.NowMs - startMs));
+                numbers.ForEach(number => _isSettled.TryAdd((queue, number), false));
+            }
+
+            return true;
+        });
+    }
+
+    private async Task<bool> ConsumeAsync(Visit visit)
+    {
+        var (queue, connection, channel) = visit;
+        // Order holds for one consumer, so the queue must have noticed the end of the former.
+        await Wait.UntilAsync(async () => await channel.ConsumerCountAsync(queue) == 0);
+        var arrivals = Channel.CreateUnbounded<AmqpDelivery>();
+        var consumer = new AsyncEventingBasicConsumer(channel);
+        consumer.ReceivedAsync += (_, got) =>
+            arrivals
+                .Writer.WriteAsync(
+                    new(queue, (long)got.DeliveryTag, got.Redelivered, BitConverter.ToInt32(got.Body.Span)),
+                    CancellationToken.None
+                )
+                .AsTask();
+        await channel.BasicQosAsync(0, 2 * MessagesPerConnection / HeldEvery, global: false);
+        await channel.BasicConsumeAsync(queue, autoAck: false, consumer);
+        var holds = !_isStopping;
+        for (var count = 0; count < MessagesPerConnection && channel.IsOpen && !_isDisposed && !(holds && _isStopping); )
+        {
+            if (!arrivals.Reader.TryRead(out var got))
+            {
+                await RealTime.PassAsync(PaceMs);
+                continue;
+            }
+
+            var settles = !holds || ++count % HeldEvery != 0;
+            history.Add(new AmqpReceived(queue, connection, (int)got.Number, 1, got.IsRedelivered, settles));
+            if (!settles)
+                continue;
+            _isSettled[(queue, (int)got.Number)] = true;
+            if (got.Number % RejectedEvery == 0)
+                await channel.BasicRejectAsync((ulong)got.Tag, requeue: false);
+            else
+                await channel.BasicAckAsync((ulong)got.Tag, multiple: false);
+        }
+
+        return false;
+    }
+
+    /// <summary>Runs some work on one connection after the other, until it returns true.</summary>
+    private async Task RepeatAsync(string queue, int firstNode, Func<Visit, Task<bool>> work)
+    {
+        for (var (node, isDone) = (firstNode, false); !isDone && !_isDisposed; node++)
+        {
+            var id = Interlocked.Increment(ref _lastConnection);
+            var factory = new ConnectionFactory
+            {
+                HostName = Network.AddressOf((node % Cluster.Size) + 1),
+                Port = Node.AmqpPort,
+                AutomaticRecoveryEnabled = false,
+                ContinuationTimeout = Wait.LongPatience,
+            };
+            try
+            {
+                await using var connection = await factory.CreateConnectionAsync();
+                var channel = await connection.CreateChannelAsync(
+                    new(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: true)
+                );
+                await channel.QueueDeclareAsync(queue, durable: true, exclusive: false, autoDelete: false);
+                isDone = await work(new(queue, id, channel));
+                await channel.CloseAsync();
+                // The client also ends a close quietly when its connection breaks, so only a later response proves the broker's confirmation.
+                await connection.CreateChannelAsync();
+                history.Add(new AmqpDisconnected(id, Reason: null));
+            }
+            catch (Exception e)
+            {
+                // The type of the exception depends on the moment at which the connection breaks.
+                if (e is not BrokerUnreachableException)
+                    history.Add(new AmqpDisconnected(id, e.GetType().Name));
+                await RealTime.PassAsync(5 * PaceMs);
+            }
+        }
+    }
+
+    private sealed record Visit(string Queue, int Connection, IChannel Channel);
+}
