@@ -6,6 +6,7 @@ using LogCluster.LoadGenerator.Flushes;
 using LogCluster.LoadGenerator.Groups;
 using LogCluster.LoadGenerator.Memory;
 using LogCluster.LoadGenerator.Queues;
+using LogCluster.LoadGenerator.Rabbits;
 using LogCluster.LoadGenerator.Scale;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
@@ -17,6 +18,8 @@ if (Array.IndexOf(args, "rebalance") is var rebalance and > 0)
     return await RebalanceSuite.RunAsync(SuiteOptions.Parse(args[..rebalance]), args[(rebalance + 1)..]);
 if (Array.IndexOf(args, "queues") is var queues and > 0)
     return await QueueSuite.RunAsync(SuiteOptions.Parse(args[..queues]));
+if (Array.IndexOf(args, "amqp") is var amqp and > 0)
+    return await AmqpSuite.RunAsync(args[0], args[(amqp + 1)..]);
 if (Array.IndexOf(args, "exchanges") is var exchanges and > 0)
     return await ExchangeSuite.RunAsync(args[0], args[(exchanges + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)

@@ -86,7 +86,7 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
         }
     }
 
-    protected abstract int ProcessIdOf(int id);
+    public abstract int ProcessIdOf(int id);
 
     /// <summary>Starts a stopped node, and may return before it is ready.</summary>
     public abstract void Start(int id);
@@ -121,7 +121,7 @@ internal sealed class NodeCluster : MeasuredCluster
             Start(id);
     }
 
-    protected override int ProcessIdOf(int id) => _processes[id - 1]!.Id;
+    public override int ProcessIdOf(int id) => _processes[id - 1]!.Id;
 
     private int ControllerPortOf(int id) => PortOf(id) + ControllerPortStep;
 
@@ -152,7 +152,7 @@ internal sealed class NodeCluster : MeasuredCluster
                     ',',
                     Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}"))
                 ),
-            .. _settings.SelectMany(setting => new[] { "--set", setting }),
+            .. _settings.SelectMany(setting => new[] { "--set", setting.Replace("{id}", $"{id}", StringComparison.Ordinal) }),
         ];
 
     public override void Start(int id) => _processes[id - 1] = MeasuredProcess.Start(_executable, SettingsOf(id));
@@ -185,7 +185,7 @@ internal sealed class KafkaCluster : MeasuredCluster
         Run(["start", Directory, Text(count), .. settings]);
     }
 
-    protected override int ProcessIdOf(int id) =>
+    public override int ProcessIdOf(int id) =>
         int.Parse(File.ReadAllText(Path.Combine(Directory, Text(id), "pid")), CultureInfo.InvariantCulture);
 
     public override void Start(int id) => Run("restart", Directory, Text(id));

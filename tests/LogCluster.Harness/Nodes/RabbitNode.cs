@@ -5,21 +5,27 @@ using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Harness.Nodes;
 
-/// <summary>One node of RabbitMQ on loopback, with its own port mapper. Disposing kills both and deletes the data.</summary>
+/// <summary>One node of RabbitMQ on loopback, with a port mapper unless it joins another. Disposing kills both and deletes the data.</summary>
 public sealed class RabbitNode : IAsyncDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("rabbit-").FullName;
     private readonly string _schedulerOptions;
-    private readonly Process _mapper;
+    private readonly RabbitNode _first;
+    private readonly Process? _mapper;
     private readonly Process _server;
 
     /// <param name="port">The port of AMQP, for guest/guest. The node also takes the next two.</param>
     /// <param name="isFrugal">True for one scheduler that never spins, where the speed of RabbitMQ does not matter.</param>
-    public RabbitNode(string executable, int port, bool isFrugal = false)
+    /// <param name="first">A running node, whose cluster it joins.</param>
+    public RabbitNode(string executable, int port, bool isFrugal = false, RabbitNode? first = null)
     {
         _schedulerOptions = isFrugal ? " +S 1 +sbwt none +sbwtdcpu none +sbwtdio none" : "";
         Port = port;
-        _mapper = Start("epmd");
+        _first = first ?? this;
+        if (first is null)
+            _mapper = Start("epmd");
+        else
+            Join(first);
         _server = Start(executable);
     }
 
@@ -37,6 +43,8 @@ public sealed class RabbitNode : IAsyncDisposable
 
     /// <summary>The process of the Erlang machine, which is known after the first connection.</summary>
     public int ProcessId => int.Parse(File.ReadAllText($"{_directory}/pid"), CultureInfo.InvariantCulture);
+
+    private string Name => $"rabbit{Port}@localhost";
 
     /// <summary>Connects as soon as the node is ready.</summary>
     public async Task<IConnection> ConnectAsync()
@@ -60,15 +68,21 @@ public sealed class RabbitNode : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        foreach (var process in new[] { _server, _mapper })
+        foreach (var process in new[] { _server, _mapper }.OfType<Process>())
         {
             process.Kill(entireProcessTree: true);
             await process.WaitForExitAsync();
         }
 
         _server.Dispose();
-        _mapper.Dispose();
+        _mapper?.Dispose();
         Directory.Delete(_directory, recursive: true);
+    }
+
+    private void Join(RabbitNode first)
+    {
+        File.Copy($"{first._directory}/.erlang.cookie", $"{_directory}/.erlang.cookie");
+        File.WriteAllText($"{_directory}/rabbitmq.config", $"[{{rabbit, [{{cluster_nodes, {{['{first.Name}', '{Name}'], disc}}}}]}}].\n");
     }
 
     /// <summary>In a new session, which gives it a scheduling group apart from its clients.</summary>
@@ -82,8 +96,8 @@ public sealed class RabbitNode : IAsyncDisposable
                 {
                     ["HOME"] = _directory,
                     ["ERL_EPMD_ADDRESS"] = "127.0.0.1",
-                    ["ERL_EPMD_PORT"] = (Port + 2).ToString(CultureInfo.InvariantCulture),
-                    ["RABBITMQ_NODENAME"] = "rabbit@localhost",
+                    ["ERL_EPMD_PORT"] = (_first.Port + 2).ToString(CultureInfo.InvariantCulture),
+                    ["RABBITMQ_NODENAME"] = Name,
                     ["RABBITMQ_NODE_IP_ADDRESS"] = "127.0.0.1",
                     ["RABBITMQ_NODE_PORT"] = Port.ToString(CultureInfo.InvariantCulture),
                     ["RABBITMQ_DIST_PORT"] = (Port + 1).ToString(CultureInfo.InvariantCulture),

@@ -1,0 +1,95 @@
+using System.Globalization;
+using LogCluster.LoadGenerator.Clusters;
+
+namespace LogCluster.LoadGenerator.Rabbits;
+
+/// <summary>Measures AMQP beside RabbitMQ, on one node and on three. The brokers take turns in each round. Prints Markdown.</summary>
+internal static class AmqpSuite
+{
+    private const int Port = 24_892;
+    private const int AmqpPort = 25_100;
+    private const int RabbitPort = 25_200;
+
+    public static async Task<int> RunAsync(string server, string[] args)
+    {
+        int[] numbers = [.. args.Select(argument => int.Parse(argument, CultureInfo.InvariantCulture))];
+        if (RabbitNode.Executable is null)
+            Console.WriteLine("RabbitMQ is skipped, because rabbitmq-server is not on the PATH.");
+        foreach (var count in numbers is [_, var only] ? [only] : new[] { 1, 3 })
+        {
+            var rabbits = new List<RabbitNode>();
+            try
+            {
+                while (RabbitNode.Executable is { } executable && rabbits.Count < count)
+                {
+                    rabbits.Add(new(executable, RabbitPort + (10 * rabbits.Count), first: rabbits.FirstOrDefault()));
+                    await (await rabbits[^1].ConnectAsync()).DisposeAsync();
+                }
+
+                await CompareAsync(server, count, rabbits, rounds: numbers.FirstOrDefault(3));
+            }
+            finally
+            {
+                await Task.WhenAll(rabbits.Select(node => node.DisposeAsync().AsTask()));
+            }
+        }
+
+        return 0;
+    }
+
+    private static async Task CompareAsync(string server, int count, List<RabbitNode> rabbits, int rounds)
+    {
+        await using var cluster = new NodeCluster(
+            server,
+            Port,
+            count,
+            settings: $"amqp.listeners=PLAINTEXT://127.0.0.1:{AmqpPort / 10}{{id}}"
+        );
+        var own = new AmqpBrokers([.. cluster.Ids.Select(id => AmqpPort + id)], [.. cluster.Ids.Select(cluster.ProcessIdOf)]);
+        foreach (var id in cluster.Ids)
+            await Wait.RetryAsync(async () => (await own.ConnectAsync(id)).Dispose(), e => e is IOException);
+        var rabbit = new AmqpBrokers([.. rabbits.Select(node => node.Port)], [.. rabbits.Select(node => node.ProcessId)]);
+        List<(string Name, AmqpBrokers Brokers, string Type)> columns = [("LogCluster", own, "quorum")];
+        if (rabbits.Count > 0)
+            columns.AddRange(("RabbitMQ, quorum", rabbit, "quorum"), ("RabbitMQ, classic", rabbit, "classic"));
+
+        List<(string Column, string Row, double Value)> figures =
+        [
+            .. columns.Select(one => (one.Name, "idle: MB a node", one.Brokers.ResidentMegabytes)),
+        ];
+        foreach (var (name, brokers, type) in Enumerable.Repeat(columns, rounds).SelectMany(round => round))
+            await MeasureAsync(new(brokers, type), (row, value) => figures.Add((name, row, value)));
+        foreach (var (name, brokers, type) in columns.Where(column => count > 1 && column.Type == "quorum"))
+            figures.Add((name, "deliveries again after a kill: s", await new AmqpLoad(brokers, type).FailOverAsync()));
+
+        Console.WriteLine($"\n| nodes: {count} | {string.Join(" | ", columns.Select(column => column.Name))} |");
+        Console.WriteLine($"|---|{string.Concat(columns.Select(_ => "---|"))}");
+        foreach (var row in figures.GroupBy(figure => figure.Row, StringComparer.Ordinal))
+        {
+            var values = row.ToLookup(figure => figure.Column, figure => figure.Value, StringComparer.Ordinal);
+            Console.WriteLine($"| {row.Key} | {string.Join(" | ", columns.Select(column => Cell([.. values[column.Name].Order()])))} |");
+        }
+    }
+
+    private static async Task MeasureAsync(AmqpLoad load, Action<string, double> note)
+    {
+        foreach (var (name, queueCount, bodyBytes) in new[] { ("1 queue, 100 B", 1, 100), ("6 queues, 1 kB", 6, 1_000) })
+        {
+            var (perSecond, cpuMicroseconds, residentMegabytes) = await load.StreamAsync(queueCount, bodyBytes);
+            note($"{name}: confirmed a second", perSecond);
+            note($"{name}: CPU µs a message", cpuMicroseconds);
+            note($"{name}: MB a node", residentMegabytes);
+        }
+
+        note("request and reply, durable queue: median ms", (await load.CallAsync(isDurable: true)).At(0.5));
+        note("request and reply, exclusive queue: median ms", (await load.CallAsync(isDurable: false)).At(0.5));
+    }
+
+    private static string Cell(double[] sorted) =>
+        sorted.Select(value => value.ToString(value < 10 ? "F2" : "N0", CultureInfo.InvariantCulture)).ToList() switch
+        {
+            [] => "",
+            [var only] => only,
+            var all => $"{all[all.Count / 2]} ({all[0]} to {all[^1]})",
+        };
+}
