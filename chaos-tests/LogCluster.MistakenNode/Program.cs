@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
@@ -45,9 +46,19 @@ var node = new BrokerNode(
 {
     Probe = amqp is not null ? new() { Amqp = amqp } : ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
 };
+
+// Without a clean stop every trial would fail, whether it notices the mistake or not.
+var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
+{
+    signal.Cancel = true;
+    stop.TrySetResult();
+});
 await node.StartAsync(Environment.CurrentDirectory);
 Console.WriteLine(
     $"A node with the mistake {mistake} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}"
 );
-await node.Failed;
-return 1;
+if (await Task.WhenAny(node.Failed, stop.Task) != stop.Task)
+    return 1;
+await node.StopAsync();
+return 0;
