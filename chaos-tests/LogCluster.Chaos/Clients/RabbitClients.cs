@@ -143,7 +143,7 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
                 await channel.QueueDeclareAsync(queue, durable: true, exclusive: false, autoDelete: false);
                 isDone = await work(new(queue, id, channel));
                 await channel.CloseAsync();
-                // The client also ends a close quietly when its connection breaks, so only a later response proves the broker's confirmation.
+                // The client also ends a close quietly when its connection breaks, so only a later response proves its confirmation.
                 await connection.CreateChannelAsync();
                 history.Add(new AmqpDisconnected(id, Reason: null));
             }

@@ -5,7 +5,7 @@ using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Harness.Nodes;
 
-/// <summary>One node of RabbitMQ on loopback, with a port mapper unless it joins another. Disposing kills both and deletes the data.</summary>
+/// <summary>One node of RabbitMQ on loopback, the first with a port mapper. Disposing kills both and deletes the data.</summary>
 public sealed class RabbitNode : IAsyncDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("rabbit-").FullName;
