@@ -45,9 +45,9 @@ public sealed class AmqpNode : ILinkReceiver
         _provisioner = new(node, _links, router);
         _leader = new(node, _provisioner);
         _leadership = new(_leader, _leader, node.Partitions, log => log, node.Time);
-        var topology = new TopologyCopy(node, _links, OnQueueDeleted);
-        _owners = new(topology, _provisioner, _links, node);
+        var topology = new TopologyCopy(node, _links, OnQueueDeleted, OnTermsChanged);
         _gateway = new(node, topology, _links, new(topology, _links, node));
+        _owners = new(topology, _provisioner, _gateway.Writers, _links, node);
         Protocol = new AmqpProtocol(node, OpenGatewayAsync);
     }
 
@@ -102,6 +102,9 @@ public sealed class AmqpNode : ILinkReceiver
             case QueueInquiry inquiry:
                 _owners.Post(inquiry.Queue, inquiry.Partition, message);
                 break;
+            case QueueRoom room:
+                _owners.Post(room.Queue, 0, message);
+                break;
             case QueueAppend append:
                 _owners.Post(append.Queue, 0, message);
                 break;
@@ -141,6 +144,8 @@ public sealed class AmqpNode : ILinkReceiver
                 _links.Respond(call, null);
             }
         });
+
+    private void OnTermsChanged() => _owners.All.ForEach(owner => owner.OnTermsChanged());
 
     private void OnQueueDeleted(Uuid id)
     {

@@ -119,6 +119,7 @@ public static class EventIds
     public const int AmqpTopologyMoved = 5031;
     public const int AmqpTopicMissing = 5032;
     public const int AmqpMessagesRefused = 5033;
+    public const int AmqpForwardingWaits = 5039;
 
     // 6000: network
     public const int ConnectionClosed = 6001;

@@ -9,6 +9,9 @@ namespace LogCluster.Amqp.Channels;
 /// <param name="prefetch">0 for no limit.</param>
 internal sealed class ChannelConsumer(int id, string tag, AmqpQueue queue, ClientMethod.Consume method, int prefetch)
 {
+    private const string PriorityArgument = "x-priority";
+    private const string TimeoutArgument = $"x-{QueueTerms.ConsumerTimeoutKey}";
+
     public int Id => id;
 
     public string Tag => tag;
@@ -27,13 +30,29 @@ internal sealed class ChannelConsumer(int id, string tag, AmqpQueue queue, Clien
     /// <summary>One for each partition of its queue.</summary>
     public List<Feed> Feeds { get; } = [];
 
+    /// <summary>Its own limit for an acknowledgement; null if that of its queue counts.</summary>
+    public long? TimeoutMs { get; } = method.Arguments.Find(TimeoutArgument)?.Integer;
+
+    private long Priority { get; } = method.Arguments.Find(PriorityArgument)?.Integer ?? 0;
+
     private bool IsExclusive { get; } = method.Exclusive;
+
+    /// <summary>Why a consumer cannot have this argument; null if it can.</summary>
+    public static string? FaultOf(Field argument) =>
+        argument.Name switch
+        {
+            PriorityArgument when argument.Integer is null => "it must be a number",
+            TimeoutArgument => QueueTerms.FaultOf(QueueTerms.ConsumerTimeoutKey, argument),
+            "x-stream-offset" => "the queue is not a stream",
+            _ => null,
+        };
 
     public QueueUpdate.ConsumerState Describe() =>
         new()
         {
             Id = id,
             IsExclusive = IsExclusive,
+            Priority = Priority,
             Standing = (sbyte)Standing,
         };
 }

@@ -51,7 +51,10 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
     /// <summary>When it must be flushed without any other cause, on the monotonic clock.</summary>
     public long DueMs =>
         Math.Min(
-            Math.Min(_partitionCheckAtMs, _arrivals is [var first, ..] ? first.AtMs + EarlyMsMax : long.MaxValue),
+            Math.Min(
+                Math.Min(_partitionCheckAtMs, Unsettled.TimeoutCheckAtMs),
+                _arrivals is [var first, ..] ? first.AtMs + EarlyMsMax : long.MaxValue
+            ),
             _needCredit.Count > 0 && session.ThrottledUntilMs > Node.MonotonicMs ? session.ThrottledUntilMs : long.MaxValue
         );
 
@@ -144,6 +147,7 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
     /// <summary>Forwards the deliveries that have room, and sends the new credit and the settlements to the owners.</summary>
     public void Flush()
     {
+        Unsettled.CheckTimeouts(Node.MonotonicMs);
         if (_partitionCheckAtMs <= Node.MonotonicMs)
         {
             _partitionCheckAtMs = long.MaxValue;
@@ -332,6 +336,8 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
             return;
         }
 
+        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.Attachment.Queue.Terms.ConsumerTimeoutMs;
+        delivery.TimeoutAtMs = timeoutMs is null ? long.MaxValue : Node.MonotonicMs + timeoutMs.Value;
         Unsettled.Add(delivery);
         delivery.Consumer?.UnsettledCount += 1;
     }

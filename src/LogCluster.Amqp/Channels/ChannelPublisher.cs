@@ -157,7 +157,7 @@ internal sealed class ChannelPublisher
         FindKeys(method.Key, headers);
         if (exchange is not null)
         {
-            _session.Topology.Route(exchange, _keys, headers, routed.Queues);
+            _session.Topology.Route(exchange, _keys, method.Message.Properties, routed.Queues);
             return routed;
         }
 

@@ -41,8 +41,8 @@ internal readonly struct ExchangeMethods(Session session)
 
     public async Task DeclareAsync(ClientMethod.DeclareExchange method)
     {
-        if (!method.Passive && IBindingIndex.For(method.Type) is null)
-            throw AmqpException.Precondition($"invalid exchange type '{method.Type}'; there are direct, fanout, topic and headers");
+        if (!method.Passive && FaultOf(method.Type, method.Arguments) is { } fault)
+            throw AmqpException.Precondition(fault);
         var name = NameOf(method.Name);
         if (method.Passive)
         {
@@ -103,8 +103,8 @@ internal readonly struct ExchangeMethods(Session session)
         var known = session.Topology.FindBinding(binding);
         if (target is AmqpQueue queue && (known is not null || !method.Unbinds))
             session.Unlocked(queue);
-        if (!method.Unbinds && source.Record.Type == "headers" && !HeaderIndex.IsValid(method.Arguments))
-            throw AmqpException.Precondition("x-match must be all, any, all-with-x or any-with-x");
+        if (!method.Unbinds && FaultOf(source, method) is { } fault)
+            throw AmqpException.Precondition(fault);
         // A binding changes its owner only when the old one has lost its rights. Otherwise anybody could tie it to their own fate.
         if (method.Unbinds ? known is null : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true)
         {
@@ -145,9 +145,66 @@ internal readonly struct ExchangeMethods(Session session)
             Arguments = method.Arguments.Bytes,
             Owner = session.Rights.AsOwner,
         };
-        (await session.ChangeAsync(record)).ThrowIfRefused();
+        (method.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
         session.Rights.Audit($"declared {described}");
     }
+
+    /// <summary>The delay queue comes first, so no message finds the exchange without it. A former one may be in its way.</summary>
+    private async Task<ChangeResult> CreateDelayedAsync(ExchangeRecord exchange)
+    {
+        for (var mustHash = false; ; )
+        {
+            var result = await session.ChangeAsync(PlanDelayQueue(exchange.Name, mustHash));
+            if (result.Refusal == 0)
+                result = await session.ChangeAsync(exchange);
+            if (result.NameCollides && !mustHash)
+                mustHash = true;
+            else if (result.Refusal != (short)ReplyCode.NotFound)
+                return result;
+        }
+    }
+
+    private QueueRecord PlanDelayQueue(string exchange, bool mustHash)
+    {
+        var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
+        var described = Destination.Describe(Kind, exchange, session.VirtualHost);
+        session.Rights.Require(described, AclOperation.Create, delayed);
+        session.Rights.Require(described, AclOperation.Create, due);
+        session.Rights.Require(described, AclOperation.Read, Resource.Group(due.Name));
+        return new()
+        {
+            VirtualHost = session.VirtualHost,
+            Name = DelayedExchanges.QueueNameOf(exchange),
+            Resource = due.Name,
+            IsDurable = true,
+            Topic = due.Name,
+            OwnsTopic = true,
+            MetadataOffset = session.Node.Image.NextOffset,
+            Creator = $"{session.Connection.Caller}",
+            DelayedExchange = exchange,
+            DelayTopic = delayed.Name,
+        };
+    }
+
+    private static string? FaultOf(string type, FieldTable arguments) =>
+        IBindingIndex.For(type, arguments) switch
+        {
+            null when type == DelayedExchanges.Type =>
+                $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
+            null =>
+                $"invalid exchange type '{type}'; there are direct, fanout, topic, headers, {HashIndex.Type} and {DelayedExchanges.Type}",
+            HashIndex => HashIndex.FaultOf(arguments),
+            _ => null,
+        };
+
+    private static string? FaultOf(AmqpExchange source, ClientMethod.Bind bind) =>
+        IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments) switch
+        {
+            "headers" when !HeaderIndex.IsValid(bind.Arguments) => "x-match must be all, any, all-with-x or any-with-x",
+            HashIndex.Type when HashIndex.WeightOf(bind.Key) is null =>
+                "the key of the binding is its weight, and must be a positive number",
+            _ => null,
+        };
 
     private static string NameOf(string given) =>
         Declarations.Strip(given) is { Length: > 0 } name

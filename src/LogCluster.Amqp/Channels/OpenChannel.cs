@@ -168,8 +168,8 @@ internal sealed class OpenChannel(IChannel channel, Session session)
             var queue = _queues.Readable(name);
             foreach (var argument in method.Arguments.Fields)
             {
-                if (argument is { Name: "x-priority", Integer: not 0 } or { Name: "x-stream-offset" or "x-consumer-timeout" })
-                    throw AmqpException.Precondition($"invalid arg '{argument.Name}' for {queue}: LogCluster does not support it");
+                if (ChannelConsumer.FaultOf(argument) is { } fault)
+                    throw AmqpException.Precondition($"invalid arg '{argument.Name}' for {queue}: {fault}");
             }
 
             if (method.Exclusive && queue.PartitionCount(session.Node.Image) > 1)

@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Publishing;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Topologies;
@@ -5,7 +6,9 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
+using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
 
 namespace LogCluster.Amqp.Channels;
 
@@ -95,7 +98,37 @@ internal sealed class QueueMethods(Session session)
         session.Unlocked(queue);
         if (!method.Passive)
             RequireSame(queue, method);
+        if (!method.Passive)
+            await AdoptDeadLettersAsync(queue);
         return await TryCountAsync(queue, purges: false);
+    }
+
+    /// <summary>As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.</summary>
+    private async Task AdoptDeadLettersAsync(AmqpQueue queue)
+    {
+        var change = new QueueRecord
+        {
+            Id = queue.Id,
+            Arguments = queue.Record.Arguments,
+            Owner = session.Rights.AsOwner,
+        };
+        if (change.Owner != queue.Record.Owner && !MayDeadLetter(queue.Record) && MayDeadLetter(change))
+            await session.ChangeAsync(change);
+
+        bool MayDeadLetter(QueueRecord record) =>
+            new QueueTerms(record, policy: null) is not { DeadLetterExchange: not null } terms
+            || new OnwardRoute(queue, terms, session.Topology, Node).FindDenial() is null;
+    }
+
+    private void RequireDeadLettering(AmqpQueue queue)
+    {
+        if (queue.Terms.DeadLetterExchange is not { } exchange)
+            return;
+        session.Rights.RequireReading(queue);
+        if (exchange.Length > 0)
+            session.FindExchange(exchange, AclOperation.Write);
+        else if (queue.Terms.DeadLetterKey is { } key)
+            session.FindQueue(key, AclOperation.Write);
     }
 
     private static void RequireSame(AmqpQueue queue, ClientMethod.DeclareQueue method)
@@ -118,7 +151,7 @@ internal sealed class QueueMethods(Session session)
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(method.Arguments);
         arguments.Check(described);
-        if (arguments.Type == "quorum" && (!method.Durable || method.Exclusive || method.AutoDelete || Declarations.IsReserved(name)))
+        if (arguments.IsQuorum && (!method.Durable || method.Exclusive || method.AutoDelete || Declarations.IsReserved(name)))
             throw AmqpException.Precondition(
                 $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
             );
@@ -151,12 +184,14 @@ internal sealed class QueueMethods(Session session)
             Incarnation = image.Brokers.GetValueOrDefault(Node.Self)?.IncarnationId ?? default,
             Connection = method.Exclusive ? session.Id : default,
             MetadataOffset = image.NextOffset,
+            Owner = session.Rights.AsOwner,
             Creator = $"{session.Connection.Caller}",
         };
         var queue = new AmqpQueue(record);
         session.Rights.Require(queue, AclOperation.Create, resource);
         if (!queue.IsInMemory)
             session.Rights.Require(queue, AclOperation.Read, Resource.Group(resource.Name));
+        RequireDeadLettering(queue);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;
         return record;

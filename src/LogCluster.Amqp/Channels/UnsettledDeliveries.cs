@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Wire;
+using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Amqp.Channels;
@@ -12,6 +13,9 @@ internal sealed class UnsettledDeliveries
     /// <summary>Without those of basic.get, which no prefetch counts.</summary>
     public int PushedCount { get; private set; }
 
+    /// <summary>No delivery times out earlier, on the monotonic clock.</summary>
+    public long TimeoutCheckAtMs { get; private set; } = long.MaxValue;
+
     public IEnumerable<UnsettledDelivery> All => _inOrder;
 
     public IEnumerable<UnsettledDelivery> Of(Attachment attachment) => _inOrder.Where(delivery => delivery.Attachment == attachment);
@@ -20,6 +24,19 @@ internal sealed class UnsettledDeliveries
     {
         _byTag.Add(delivery.Tag, _inOrder.AddLast(delivery));
         PushedCount += delivery.Consumer is null ? 0 : 1;
+        TimeoutCheckAtMs = Math.Min(TimeoutCheckAtMs, delivery.TimeoutAtMs);
+    }
+
+    /// <summary>Throws <see cref="AmqpException"/> once if the client has held a message beyond its consumer timeout.</summary>
+    public void CheckTimeouts(long monotonicMs)
+    {
+        if (monotonicMs < TimeoutCheckAtMs)
+            return;
+        TimeoutCheckAtMs = long.MaxValue;
+        var first = _inOrder.MinBy(delivery => delivery.TimeoutAtMs);
+        if (first?.TimeoutAtMs <= monotonicMs)
+            throw AmqpException.Precondition($"delivery acknowledgement timed out for a message of {first.Attachment.Queue}");
+        TimeoutCheckAtMs = first?.TimeoutAtMs ?? long.MaxValue;
     }
 
     public void Remove(UnsettledDelivery delivery)
@@ -47,4 +64,7 @@ internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, Chann
 {
     /// <summary>Its outcome, if the open transaction commits.</summary>
     public Settlement? Pending { get; set; }
+
+    /// <summary>On the monotonic clock.</summary>
+    public long TimeoutAtMs { get; set; }
 }

@@ -81,6 +81,8 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
         {
             Fail(e);
             Run();
+            // A flush that has failed has not sent what the close has to say.
+            session.Strand.Wake();
         }
     }
 

@@ -28,6 +28,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
         "consumer_cancel_notify",
         "connection.blocked",
         "authentication_failure_close",
+        "consumer_priorities",
         "per_consumer_qos",
         "direct_reply_to",
     ];

@@ -25,6 +25,8 @@ internal static class MessageKinds
         Kind<QueueCounts>(),
         Kind<QueueAppend>(),
         Kind<DirectReply>(),
+        Kind<PolicyRecord>(),
+        Kind<QueueRoom>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

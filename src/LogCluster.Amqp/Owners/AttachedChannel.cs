@@ -25,13 +25,15 @@ internal sealed class AttachedChannel(Uuid id, NodeId node)
 }
 
 /// <summary>A consumer, as the owner of a queue knows it. Credit and deliveries count from the start of its channel's epoch.</summary>
-internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExclusive)
+internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExclusive, long priority)
 {
     public int Id => id;
 
     public AttachedChannel Channel => channel;
 
     public bool IsExclusive => isExclusive;
+
+    public long Priority => priority;
 
     public (long Count, long Bytes) Limit { get; set; }
 

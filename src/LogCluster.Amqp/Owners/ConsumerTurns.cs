@@ -2,13 +2,14 @@ namespace LogCluster.Amqp.Owners;
 
 /// <summary>
 /// Decides which consumer of a queue gets the next message. They take turns, as in RabbitMQ: one without credit at its turn leaves the
-/// line, and joins its end when it has credit again. Not thread-safe.
+/// line, and joins its end when it has credit again. Those of a higher priority stand before all others. Not thread-safe.
 /// </summary>
-/// <param name="hasSingleActive">Only the oldest consumer gets messages.</param>
+/// <param name="hasSingleActive">Only one consumer gets messages until it leaves: the oldest of the highest priority.</param>
 internal sealed class ConsumerTurns(bool hasSingleActive)
 {
     private readonly List<QueueConsumer> _byAge = [];
     private readonly LinkedList<QueueConsumer> _line = [];
+    private QueueConsumer? _active;
 
     public int Count => _byAge.Count;
 
@@ -20,6 +21,7 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         if (_byAge is [{ IsExclusive: true }] || (consumer.IsExclusive && (hasSingleActive || Count > 0)))
             return false;
         _byAge.Add(consumer);
+        _active ??= consumer;
         Line(consumer);
         return true;
     }
@@ -28,15 +30,25 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
     {
         _byAge.Remove(consumer);
         consumer.Turn.List?.Remove(consumer.Turn);
-        if (hasSingleActive && Count > 0)
-            Line(_byAge[0]);
+        if (!hasSingleActive || consumer != _active)
+            return;
+        _active = _byAge.MaxBy(other => other.Priority);
+        if (_active is not null)
+            Line(_active);
     }
 
     /// <summary>Puts a consumer into the line, unless it is there.</summary>
     public void Line(QueueConsumer consumer)
     {
-        if (consumer.Turn.List is null && (!hasSingleActive || consumer == _byAge[0]))
-            _line.AddLast(consumer.Turn);
+        if (consumer.Turn.List is not null || (hasSingleActive && consumer != _active))
+            return;
+        var before = _line.Last;
+        while (before?.Value.Priority < consumer.Priority)
+            before = before.Previous;
+        if (before is null)
+            _line.AddFirst(consumer.Turn);
+        else
+            _line.AddAfter(before, consumer.Turn);
     }
 
     /// <summary>A message has come to its turn, and no consumer has credit for it.</summary>
@@ -63,7 +75,7 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
             _line.Remove(turn);
             if (!consumer.HasCredit)
                 continue;
-            _line.AddLast(turn);
+            Line(consumer);
             consumer.Sent = (consumer.Sent.Count + 1, consumer.Sent.Bytes + messageBytes);
             return consumer;
         }

@@ -1,12 +1,20 @@
 using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Publishing;
 using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Stores;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
 
 namespace LogCluster.Amqp.Owners;
 
 /// <summary>The queues that this node owns. A message for one starts its owner, and so does <see cref="StartAll"/>. Thread-safe.</summary>
-internal sealed class OwnerTable(TopologyCopy topology, QueueProvisioner provisioner, NodeLinks links, AmqpContext node)
+internal sealed class OwnerTable(
+    TopologyCopy topology,
+    QueueProvisioner provisioner,
+    WriterTable writers,
+    NodeLinks links,
+    AmqpContext node
+)
 {
     private const int FailurePauseMs = 100;
 
@@ -68,7 +76,7 @@ internal sealed class OwnerTable(TopologyCopy topology, QueueProvisioner provisi
                 return null;
             }
 
-            var owner = new QueueOwner(queue, partition, store, topology, links, node);
+            var owner = new QueueOwner(queue, partition, store, links, new(node, topology, writers));
             _byQueue[id] = owners ??= [];
             owners.Add(partition, owner);
             node.Spawn(() => RunAsync(queue, partition, store, owner));
@@ -78,15 +86,18 @@ internal sealed class OwnerTable(TopologyCopy topology, QueueProvisioner provisi
 
     private IQueueStore? StoreOf(AmqpQueue queue, int partition)
     {
+        var priorityMax = new QueueArguments(queue.Arguments).PriorityMax;
         if (queue.IsInMemory)
-            return new MemoryStore(node);
+            return new MemoryStore(priorityMax, node);
         // The loops of a share partition stay on the context that starts them, which must not be the strand of a connection.
         var caller = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(node.Loop);
         try
         {
             var share = node.Queues.Partitions.Open(new(queue.Record.Resource, new(queue.Record.TopicId, partition)));
-            return share is null ? null : new ShareStore(queue, share, node);
+            return share is null ? null
+                : priorityMax > 0 ? new PriorityStore(priorityMax, queue, share, node)
+                : new ShareStore(queue, share, node);
         }
         finally
         {
@@ -101,7 +112,7 @@ internal sealed class OwnerTable(TopologyCopy topology, QueueProvisioner provisi
             if (await owner.RunAsync())
                 return;
             // The partition may be new, or a loss of power may have taken its state.
-            if (store is ShareStore { LacksState: true } && topology.FindQueue(queue.Id) is not null)
+            if (store is TopicStore { LacksState: true } && topology.FindQueue(queue.Id) is not null)
                 await provisioner.TryChangeGroupAsync(queue, GroupStep.Create);
             await node.PauseAsync(FailurePauseMs);
         }

@@ -1,6 +1,11 @@
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Forwarding;
 using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Publishing;
 using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Stores;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
@@ -14,9 +19,9 @@ namespace LogCluster.Amqp.Owners;
 /// All that it knows of a channel is soft state. After any doubt the channel begins a new epoch, and lists its consumers, the messages
 /// that its client holds, and the settlements that are not stored yet. Whatever else the core had sent was lost on the way, and goes back.
 /// </para>
-/// <para>Invariant: a message is held by at most one channel, and only a held one is out of the store between two calls.</para>
+/// <para>Invariant: a message is held by at most one channel, and between two calls only held ones and letters are out.</para>
 /// </summary>
-internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext node)
+internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits limits, Forwarder forwarder, AmqpContext node)
 {
     /// <summary>A channel keeps its messages for so long after its link broke.</summary>
     private const int DoubtMs = 10_000;
@@ -35,7 +40,7 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
     private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
     private readonly List<StoredMessage> _taken = [];
 
-    /// <summary>The queue was empty while a consumer had credit. A message that comes then is delivered, however short its TTL.</summary>
+    /// <summary>Consumers have had credit ever since the queue was last empty.</summary>
     private bool _hasWaitingConsumer;
 
     public int ConsumerCount => _turns.Count;
@@ -93,21 +98,34 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
             _turns.PassAll();
         foreach (var message in _taken)
         {
-            if (!_hasWaitingConsumer && IsExpired(message))
-                store.Settle(message.Offset, Settlement.Rejected);
-            else if (_turns.Next(message.Message.Bytes.Length) is { } consumer)
-                Deliver(consumer.Channel, consumer.Id, message);
+            if (limits.TryRemove(message, _hasWaitingConsumer))
+                continue;
+            var counted = WithCount(message);
+            if (_turns.Next(counted.Message.Bytes.Length) is { } consumer)
+                Deliver(consumer.Channel, consumer.Id, counted);
             else
                 store.Settle(message.Offset, Settlement.Unseen);
         }
 
         var hasTaken = _taken.Count > 0;
-        _hasWaitingConsumer = count > 0 && !hasTaken;
+        if (hasTaken)
+            limits.OnHeadChanged();
+        else
+            _hasWaitingConsumer = count > 0;
         _taken.Clear();
         return hasTaken;
     }
 
-    /// <summary>Responds to basic.get. False if it has only dropped an expired message, and must be called again.</summary>
+    /// <inheritdoc cref="QueueLimits.Enforce"/>
+    public bool EnforceLimits(bool isAsked)
+    {
+        // A message that has arrived since the last dispatch belongs to the consumer that waits.
+        if (_hasWaitingConsumer)
+            limits.OnEmpty();
+        return !_hasWaitingConsumer && limits.Enforce(isAsked);
+    }
+
+    /// <summary>Responds to basic.get. False if it has only removed a dead message, and must be called again.</summary>
     public bool TryGet(QueueUpdate request)
     {
         if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
@@ -115,13 +133,11 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
         store.Take(1, long.MaxValue, _taken);
         StoredMessage? first = _taken is [var only] ? only : null;
         _taken.Clear();
-        if (first is { } expired && IsExpired(expired))
-        {
-            store.Settle(expired.Offset, Settlement.Rejected);
+        limits.OnHeadChanged();
+        if (first is { } dead && limits.TryRemove(dead))
             return false;
-        }
 
-        var report = first is { } message ? Deliver(channel, consumer: 0, message) : ReportTo(channel);
+        var report = first is { } message ? Deliver(channel, consumer: 0, WithCount(message)) : ReportTo(channel);
         report.ReadyCount = store.CountReady();
         return true;
     }
@@ -178,10 +194,11 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
         var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
         foreach (var offset in channel.Held.Except(held.Concat(update.Settled.Select(one => one.Offset))).ToList())
             Settle(channel, offset, Settlement.Unseen);
-        foreach (var offset in held.Where(offset => !_holders.ContainsKey(offset)))
+        foreach (var offset in held.Where(offset => !_holders.ContainsKey(offset) && !forwarder.Has(offset)))
         {
             Hold(channel, offset);
             store.Claim(offset);
+            limits.OnHeadChanged();
         }
 
         foreach (var id in channel.Consumers.Keys.Except(state.Consumers.Select(listed => listed.Id)).ToList())
@@ -200,7 +217,7 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
                 continue;
             }
 
-            consumer = new(listed.Id, channel, listed.IsExclusive);
+            consumer = new(listed.Id, channel, listed.IsExclusive, listed.Priority);
             if (_turns.TryAdd(consumer))
                 channel.Consumers.Add(listed.Id, consumer);
             else
@@ -211,13 +228,23 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
     /// <summary>Only its holder puts a message back. But a late acknowledgement counts, since the work is done.</summary>
     private void Settle(AttachedChannel channel, long offset, Settlement outcome)
     {
-        var goesBack = outcome is Settlement.Requeued or Settlement.Unseen;
-        if (goesBack && !channel.Held.Contains(offset))
+        var goesBack = outcome.GoesBack();
+        if ((goesBack && !channel.Held.Contains(offset)) || forwarder.Has(offset))
             return;
         if (_holders.Remove(offset, out var holder))
             holder.Held.Remove(offset);
-        store.Settle(offset, outcome);
+        if (goesBack || holder is null)
+            limits.OnHeadChanged();
         _hasWaitingConsumer &= !goesBack;
+        // A channel repeats its rejection to a new owner, when the dead letter may have been written.
+        if (outcome != Settlement.Rejected || store.IsDone(offset))
+        {
+            store.Settle(offset, outcome);
+            return;
+        }
+
+        store.Claim(offset);
+        limits.Remove(offset, ForwardReason.Rejected);
     }
 
     private void Drop(AttachedChannel channel)
@@ -270,6 +297,13 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, AmqpContext 
         return report;
     }
 
-    private bool IsExpired(in StoredMessage stored) =>
-        stored.Message.Properties.TtlMs is { } ttlMs && node.Runtime.WallClockMs - stored.PublishedMs >= ttlMs;
+    private StoredMessage WithCount(in StoredMessage stored) =>
+        stored.ReturnCount > 0
+        && limits.Terms.CountsDeliveries
+        && stored.Message.Properties.WithHeader(Field.Of("x-delivery-count", stored.ReturnCount)) is { FitIntoFrame: true } counted
+            ? stored with
+            {
+                Message = stored.Message.With(counted),
+            }
+            : stored;
 }

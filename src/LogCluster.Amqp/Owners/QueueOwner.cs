@@ -1,5 +1,8 @@
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Forwarding;
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Stores;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -29,10 +32,12 @@ internal sealed class QueueOwner
     private readonly TopologyCopy _topology;
     private readonly NodeLinks _links;
     private readonly AmqpContext _node;
+    private readonly Forwarder _forwarder;
+    private readonly QueueLimits _limits;
     private readonly QueueCore _core;
     private readonly Alarm _alarm;
     private readonly bool _isAutoDelete;
-    private readonly long? _expiresMs;
+    private readonly bool _mayExpire;
 
     /// <summary>Messages of nodes, actions to run on the loop, and nulls that only wake it.</summary>
     private readonly Mailbox<object?> _inbox = new();
@@ -40,31 +45,40 @@ internal sealed class QueueOwner
     private readonly List<Incoming> _questions = [];
     private volatile bool _isStopped;
     private bool _isStoring;
+
+    /// <summary>A channel closes, and must not do so before its dead letters have arrived.</summary>
+    private bool _isUrgent;
     private bool _hadConsumers;
     private long _storeAtMs = long.MaxValue;
     private long _autoDeleteAtMs = long.MaxValue;
     private long _deletionRetryAtMs = long.MinValue;
     private long _usedMs;
 
-    public QueueOwner(AmqpQueue queue, int partition, IQueueStore store, TopologyCopy topology, NodeLinks links, AmqpContext node)
+    public QueueOwner(AmqpQueue queue, int partition, IQueueStore store, NodeLinks links, ForwardServices services)
     {
+        var (node, topology, _) = services;
         _queue = queue;
         _store = store;
         _topology = topology;
         _links = links;
         _node = node;
-        _core = new(queue, store, node);
+        _forwarder = new(queue, store, services, Wake);
+        _limits = new(queue, store, _forwarder, node);
+        _core = new(queue, store, _limits, _forwarder, node);
         _alarm = new(node.Time, Wake);
         _isAutoDelete = partition == 0 && queue.Record.IsAutoDelete;
-        _expiresMs = partition == 0 ? new QueueArguments(queue.Arguments).ExpiresMs : null;
+        _mayExpire = partition == 0;
     }
 
     private bool IsOpen => !_isStopped && !_store.IsClosed;
 
     private long DeleteAtMs =>
-        _core.ConsumerCount > 0
+        _core.ConsumerCount > 0 || !_forwarder.IsEmpty
             ? long.MaxValue
-            : Math.Max(_deletionRetryAtMs, Math.Min(_autoDeleteAtMs, _usedMs + _expiresMs ?? long.MaxValue));
+            : Math.Max(
+                _deletionRetryAtMs,
+                Math.Min(_autoDeleteAtMs, _usedMs + (_mayExpire ? _limits.Terms.ExpiresMs : null) ?? long.MaxValue)
+            );
 
     /// <summary>Has the sender of a message that no owner takes try again.</summary>
     public static void Refuse(Incoming message, NodeLinks links)
@@ -87,6 +101,8 @@ internal sealed class QueueOwner
 
     public void OnBreak(NodeId peer, bool isGone) => _inbox.TryPost(() => _core.OnBreak(peer, isGone));
 
+    public void OnTermsChanged() => _inbox.TryPost((Action)FollowTerms);
+
     public void Stop()
     {
         _isStopped = true;
@@ -101,7 +117,10 @@ internal sealed class QueueOwner
             if (!await _store.OpenAsync(Wake))
                 return false;
             _usedMs = _node.MonotonicMs;
-            if (_store.HadOwner)
+            FollowTerms();
+            _forwarder.Restore(_store.ReadNotes());
+            // A delay queue has no consumers.
+            if (_store.HadOwner && !_queue.IsDelayQueue)
                 await TakeOverAsync();
             for (Wake(); await _inbox.WaitAsync() && IsOpen; )
                 await TurnAsync();
@@ -116,12 +135,21 @@ internal sealed class QueueOwner
         {
             _inbox.Close();
             _alarm.Stop();
+            _forwarder.Close();
             _store.Close();
             _core.Close();
             _core.SendReports(_links);
             foreach (var message in _questions.Concat(TakeAll().OfType<Incoming>()))
                 Refuse(message, _links);
         }
+    }
+
+    private void FollowTerms()
+    {
+        var expiresMs = _limits.Terms.ExpiresMs;
+        _limits.Follow(_topology.TermsOf(_queue.Id));
+        if (expiresMs != _limits.Terms.ExpiresMs)
+            _usedMs = _node.MonotonicMs;
     }
 
     private void Wake() => _inbox.TryPost(null);
@@ -157,9 +185,11 @@ internal sealed class QueueOwner
         for (var left = _inbox.Count; left > 0 && _inbox.TryTake(out var item); left--)
             await HandleAsync(item);
         var dueMs = _core.EndDoubts();
-        await FollowConsumersAsync(graceMs: ReconnectMs);
         await DispatchAsync();
+        await EnforceLimitsAsync();
+        await FollowConsumersAsync(graceMs: ReconnectMs);
         await AnswerAsync();
+        dueMs = Math.Min(Math.Min(dueMs, _forwarder.RunTurn()), _limits.DueMs);
         StoreWhenDue();
         dueMs = Math.Min(dueMs, Math.Min(_store.Maintain(), DeleteAtMs));
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
@@ -183,7 +213,7 @@ internal sealed class QueueOwner
             case Incoming { Body: QueueUpdate update } message:
                 await UpdateAsync(message, update);
                 break;
-            case Incoming { Body: QueueInquiry } call:
+            case Incoming { Body: QueueInquiry or QueueRoom } call:
                 _questions.Add(call);
                 break;
             case Incoming { Body: QueueAppend append } call when _store is MemoryStore memory:
@@ -200,7 +230,7 @@ internal sealed class QueueOwner
         if (!_core.TryUpdate(message.From, update))
             return;
         if (update.IsUrgent && _core.Unstored.Count > 0)
-            _storeAtMs = _node.MonotonicMs;
+            (_storeAtMs, _isUrgent) = (_node.MonotonicMs, true);
         if (update.State is { } state)
             await FollowConsumersAsync(graceMs: state.IsForced ? ReconnectMs : 0);
         if (update.WantsOne)
@@ -212,15 +242,50 @@ internal sealed class QueueOwner
     {
         foreach (var question in _questions)
         {
-            if (question.Body is not QueueInquiry { Purges: true })
+            if (question.Body is not (QueueInquiry { Purges: true } or QueueRoom))
                 _usedMs = _node.MonotonicMs;
             if (question.Body is QueueInquiry inquiry)
-                _links.Respond(question, IsOpen ? await CountAsync(inquiry.Purges) : null);
+                _ = RespondAsync(question, IsOpen ? await CountAsync(inquiry.Purges) : null);
+            if (question.Body is QueueRoom)
+                _links.Respond(question, IsOpen ? MeasureRoom() : null);
             while (IsOpen && question.Body is QueueUpdate get && !_core.TryGet(get))
                 await Task.Yield();
         }
 
+        // A get or a purge changes the head.
+        if (_questions.Exists(question => question.Body is QueueUpdate or QueueInquiry { Purges: true }))
+            Wake();
         _questions.Clear();
+    }
+
+    /// <summary>A client that has seen messages leave this queue finds their dead letters, and may delete it.</summary>
+    private async Task RespondAsync(Incoming question, QueueCounts? counts)
+    {
+        await _forwarder.DrainAsync();
+        _links.Respond(question, counts);
+    }
+
+    private QueueRoom? MeasureRoom()
+    {
+        if (_store.Measure() is not { } ready)
+            return null;
+        var (count, bytes) = _limits.Terms.RoomAt(ready);
+        return new() { Messages = count, BodyBytes = bytes };
+    }
+
+    /// <summary>A million messages that expire at once take many turns, between which channels and other queues go on.</summary>
+    private async ValueTask EnforceLimitsAsync()
+    {
+        const int RoundsMax = 16;
+        for (var round = 0; round < RoundsMax; round++)
+        {
+            if (!IsOpen || !_core.EnforceLimits(isAsked: _questions.Exists(question => question.Body is not QueueUpdate)))
+                return;
+            await Task.Yield();
+            await DispatchAsync();
+        }
+
+        Wake();
     }
 
     private async Task<QueueCounts?> CountAsync(bool purges)
@@ -229,7 +294,8 @@ internal sealed class QueueOwner
         if (!purges)
             return counts;
         _store.Purge();
-        return await _store.StoreAsync() ? counts : null;
+        _limits.OnHeadChanged();
+        return await _forwarder.StoreAsync() ? counts : null;
     }
 
     private async ValueTask DispatchAsync()
@@ -264,7 +330,7 @@ internal sealed class QueueOwner
 
     private void StoreWhenDue()
     {
-        if (_core.Unstored.Count == 0)
+        if (_core.Unstored.Count == 0 && !_limits.HasChanges)
             return;
         _storeAtMs = Math.Min(_storeAtMs, _node.MonotonicMs + StoreDelayMs);
         if (_isStoring || _storeAtMs > _node.MonotonicMs)
@@ -273,9 +339,12 @@ internal sealed class QueueOwner
         _core.Unstored.Clear();
         _storeAtMs = long.MaxValue;
         _isStoring = true;
-        var storing = _store.StoreAsync();
+        var storing = _forwarder.StoreAsync();
+        var draining = _isUrgent ? _forwarder.DrainAsync() : Task.CompletedTask;
+        _isUrgent = _limits.HasChanges = false;
         _node.Spawn(async () =>
         {
+            await draining;
             var isStored = await storing;
             _inbox.TryPost(() => OnStored(serials, isStored));
         });

@@ -1,5 +1,4 @@
 using LogCluster.Amqp.Links;
-using LogCluster.Amqp.Owners;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
@@ -15,7 +14,7 @@ namespace LogCluster.Amqp.Publishing;
 /// the next takes all that have gathered. It tries for as long as the queue exists. A queue that is deleted counts as having taken its
 /// messages, as in RabbitMQ. Thread-safe.
 /// </summary>
-internal abstract class QueueWriter(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
+internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCopy topology, AmqpContext node)
 {
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
@@ -86,6 +85,8 @@ internal abstract class QueueWriter(AmqpQueue queue, TopologyCopy topology, Amqp
     {
         try
         {
+            if (!await guard.AdmitAsync(queue, batch))
+                return 0;
             for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
             {
                 if (await TryWriteAsync(batch) is var (takenCount, reason))
@@ -111,8 +112,8 @@ internal abstract class QueueWriter(AmqpQueue queue, TopologyCopy topology, Amqp
 }
 
 /// <summary>Writes to a temporary queue. Its owner cannot recognise a repeat, so a batch without a response is refused.</summary>
-internal sealed class MemoryWriter(AmqpQueue queue, TopologyCopy topology, NodeLinks links, AmqpContext node)
-    : QueueWriter(queue, topology, node)
+internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyCopy topology, NodeLinks links, AmqpContext node)
+    : QueueWriter(queue, guard, topology, node)
 {
     protected override int BatchBytesMax => Knob.Of(48 << 10);
 
@@ -136,8 +137,8 @@ internal sealed class MemoryWriter(AmqpQueue queue, TopologyCopy topology, NodeL
 /// Writes to a topic, as an idempotent producer with acks=all. So a change of the leader neither doubles nor reorders. A batch has the
 /// messages of many users, so it goes with the rights of the node: their channels have checked rights and quotas for each message.
 /// </summary>
-internal sealed class TopicWriter(AmqpQueue queue, int partition, TopologyCopy topology, AmqpContext node)
-    : QueueWriter(queue, topology, node)
+internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCopy topology, AmqpContext node)
+    : QueueWriter(queue, guard, topology, node)
 {
     private long? _producerId;
     private int _sequence;
@@ -149,10 +150,10 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, TopologyCopy t
 
     protected override async Task<(int TakenCount, string Reason)?> TryWriteAsync(List<Publication> batch)
     {
-        if (Node.Image.FindTopic(Queue.Record.TopicId) is not { } topic)
+        if (Queue.FindInlet(Node.Image) is not { } topic)
             return null;
         // An exchange would trust the headers of a node.
-        if (Node.Image.IsExchange(topic.Name))
+        if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
             return (0, "its topic is an exchange");
         var mayGoOn = _undecided is null || (_undecided == batch && Node.Rules.RetriesIdempotently);
         if (_producerId is null || !mayGoOn || _sequence > int.MaxValue - batch.Count)
@@ -196,7 +197,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, TopologyCopy t
         var wallClockMs = Node.Runtime.WallClockMs;
         var headers = new List<RecordHeader>();
         foreach (var publication in batch)
-            MessageRecords.Append(builder, publication.Message, wallClockMs, headers);
+            MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
         return await Node.Writes.WriteAsNodeAsync(new(topic, partition, builder.Build(), IsAbandoned: () => false));
     }
 }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 
 namespace LogCluster.Amqp.Publishing;
@@ -11,21 +12,29 @@ internal sealed class WriterTable(TopologyCopy topology, NodeLinks links, AmqpCo
 {
     private readonly ConcurrentDictionary<Uuid, Dictionary<int, QueueWriter>> _byQueue = new();
 
-    /// <summary>In an existing topic the routing key chooses the partition, as the key of a Kafka producer does.</summary>
+    private LengthGuard Guard => field ??= new(this, topology, links, node);
+
+    /// <summary>Writes a message that comes from another queue.</summary>
+    /// <param name="onDone">Called when each queue has taken or refused it, on any thread.</param>
+    public void Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
+    {
+        node.Budgets.AmqpPublishes.Charge(message.MemoryBytes);
+        var publication = new Publication(message, (node.Budgets.AmqpPublishes, message.MemoryBytes), onDone);
+        queues.ForEach(queue => Write(queue, publication));
+        publication.EndPart(isTaken: true);
+    }
+
     public void Write(AmqpQueue queue, Publication publication)
     {
-        var partition =
-            queue.IsInMemory || queue.Record.OwnsTopic
-                ? 0
-                : Core.Partitioner.ForKey(publication.Message.RoutingKey, queue.PartitionCount(node.Image));
+        var partition = queue.PartitionOf(publication.Message, node.Image);
         var writers = _byQueue.GetOrAdd(queue.Id, static _ => []);
         lock (writers)
         {
             if (!writers.TryGetValue(partition, out var writer))
             {
                 writers[partition] = writer = queue.IsInMemory
-                    ? new MemoryWriter(queue, topology, links, node)
-                    : new TopicWriter(queue, partition, topology, node);
+                    ? new MemoryWriter(queue, Guard, topology, links, node)
+                    : new TopicWriter(queue, partition, Guard, topology, node);
                 // It may have been deleted since the message was routed.
                 if (topology.FindQueue(queue.Id) is null)
                     Forget(queue.Id);

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;
@@ -45,4 +46,11 @@ public static partial class AmqpEvents
         Message = "The AMQP queue {Resource} refused {Count} messages: {Reason}"
     )]
     public static partial void LogAmqpMessagesRefused(this ILogger logger, string resource, int count, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpForwardingWaits,
+        Level = LogLevel.Warning,
+        Message = "Dead letters or delayed messages wait in {Resource}: {Reason}"
+    )]
+    public static partial void LogAmqpForwardingWaits(this ILogger logger, string resource, string reason);
 }

@@ -21,6 +21,16 @@ public sealed class AmqpMetrics(Meter meter)
     public Counter<long> Unroutable { get; } =
         meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that no binding led to a queue.");
 
+    public Counter<long> Forwarded { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.forwarded", null, "Dead letters and delayed messages that were routed to a queue.");
+
+    public Counter<long> Dropped { get; } =
+        meter.CreateCounter<long>(
+            "logcluster.amqp.dropped",
+            null,
+            "Rejected, expired, surplus and delayed messages that had no queue to go to."
+        );
+
     public Counter<long> Refused { get; } =
         meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take.");
 

@@ -5,10 +5,11 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Topologies;
 
-/// <summary>An exchange or a queue. Immutable.</summary>
+/// <summary>An exchange or a queue. Only its policy changes, and any thread may read it.</summary>
 internal abstract class Destination(Uuid id, string virtualHost, string name, ReadOnlyMemory<byte> arguments)
 {
     public Uuid Id => id;
@@ -19,11 +20,15 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
 
     public FieldTable Arguments => new(arguments);
 
+    public AmqpPolicy? Policy { get; private set; }
+
     /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
     public abstract Resource Guarded { get; }
 
     /// <summary>An estimate of what it costs a node, with the leader's second copy.</summary>
     public virtual long MemoryBytes => 1_000 + (2L * arguments.Length) + (8L * name.Length);
+
+    public virtual void Follow(AmqpPolicy? policy) => Policy = policy;
 
     /// <summary>Names an object as RabbitMQ does in its errors.</summary>
     public static string Describe(string kind, string name, string virtualHost) => $"{kind} '{name}' in vhost '{virtualHost}'";
@@ -38,9 +43,19 @@ internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.I
     public override Resource Guarded => Resource.Topic(record.Resource);
 
     /// <summary>The exchange for the messages that match no binding here; null without one.</summary>
-    public string? Alternate { get; } = new FieldTable(record.Arguments).Find(AlternateArgument)?.Text;
+    public string? Alternate => (Arguments.Find(AlternateArgument) ?? Policy?.Definition.Find(AlternateArgument))?.Text;
 
-    public RouteOwner Owner { get; } = new(record.Owner);
+    /// <summary>The user who has named that exchange.</summary>
+    public RouteOwner Owner { get; private set; } = new(record.Owner);
+
+    /// <summary>The name of its delay queue; null unless it is a delayed exchange.</summary>
+    public string? DelayQueue { get; } = record.Type == DelayedExchanges.Type ? DelayedExchanges.QueueNameOf(record.Name) : null;
+
+    public override void Follow(AmqpPolicy? policy)
+    {
+        base.Follow(policy);
+        Owner = new(policy is not null && Arguments.Find(AlternateArgument) is null ? policy.Record.Owner : record.Owner);
+    }
 
     public override string ToString() => Describe("exchange", Name, VirtualHost);
 }
@@ -53,9 +68,30 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public bool IsInMemory => record.Topic.Length == 0;
 
+    /// <summary>It belongs to a delayed exchange, and no client sees it.</summary>
+    public bool IsDelayQueue => record.DelayedExchange.Length > 0;
+
+    public QueueTerms Terms { get; private set; } = new(record, policy: null);
+
     public override Resource Guarded => Resource.Topic(IsInMemory ? record.Resource : record.Topic);
 
     public override long MemoryBytes => base.MemoryBytes + 3_000;
+
+    public override void Follow(AmqpPolicy? policy)
+    {
+        base.Follow(policy);
+        Terms = new(record, policy);
+    }
+
+    /// <summary>The topic to which its messages are written; null if this image lacks it.</summary>
+    public TopicImage? FindInlet(MetadataImage image) =>
+        !IsDelayQueue ? image.FindTopic(record.TopicId)
+        : QueueProvisioner.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
+        : null;
+
+    /// <summary>In an existing topic the routing key chooses the partition, as the key of a Kafka producer does.</summary>
+    public int PartitionOf(AmqpMessage message, MetadataImage image) =>
+        IsInMemory || record.OwnsTopic ? 0 : Partitioner.ForKey(message.RoutingKey, PartitionCount(image));
 
     public int PartitionCount(MetadataImage image) => IsInMemory ? 1 : image.FindTopic(record.TopicId)?.Partitions.Count ?? 1;
 
@@ -76,7 +112,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
                 image.Brokers.GetValueOrDefault(new(record.Node)) is { IsFenced: false } broker
                 && broker.IncarnationId == record.Incarnation
             );
-        return !hasNode || (!IsInMemory && !image.TopicNamesById.ContainsKey(record.TopicId));
+        return !hasNode || (!IsInMemory && !image.TopicNamesById.ContainsKey(record.TopicId)) || (IsDelayQueue && FindInlet(image) is null);
     }
 
     public override string ToString() => Describe("queue", Name, VirtualHost);

@@ -35,10 +35,10 @@ internal sealed class HeaderIndex : IBindingIndex
             _filed.Remove(condition, binding);
     }
 
-    public void Match(List<string> keys, FieldTable headers, List<AmqpBinding> matches)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
     {
         HashSet<Condition> met = [Condition.Always];
-        foreach (var header in headers.Fields)
+        foreach (var header in properties.Headers.Fields)
             met.UnionWith([new(header.Name, null), new(header.Name, header.Identity)]);
         matches.AddRange(
             met.SelectMany(condition => _filed[condition]).Where(binding => met.IsSupersetOf(_required.GetValueOrDefault(binding, [])))

@@ -6,15 +6,20 @@ namespace LogCluster.Amqp.Topologies;
 internal interface IBindingIndex
 {
     /// <summary>An empty index; null if there is no such type of exchange.</summary>
-    static IBindingIndex? For(string type) =>
-        type switch
+    static IBindingIndex? For(string type, FieldTable arguments) =>
+        RoutingTypeOf(type, arguments) switch
         {
             "direct" => new KeyIndex(ignoresKeys: false),
             "fanout" => new KeyIndex(ignoresKeys: true),
             "topic" => new PatternTree(),
             "headers" => new HeaderIndex(),
+            HashIndex.Type => new HashIndex(arguments),
             _ => null,
         };
+
+    /// <summary>A delayed exchange routes like another type.</summary>
+    static string? RoutingTypeOf(string type, FieldTable arguments) =>
+        type == DelayedExchanges.Type ? arguments.Find(DelayedExchanges.TypeArgument)?.Text : type;
 
     void Add(AmqpBinding binding);
 
@@ -22,7 +27,7 @@ internal interface IBindingIndex
 
     /// <summary>Adds the matches, some perhaps twice.</summary>
     /// <param name="keys">The routing key, and those of the headers CC and BCC.</param>
-    void Match(List<string> keys, FieldTable headers, List<AmqpBinding> matches);
+    void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches);
 }
 
 /// <summary>For direct and fanout exchanges.</summary>
@@ -34,7 +39,7 @@ internal sealed class KeyIndex(bool ignoresKeys) : IBindingIndex
 
     public void Remove(AmqpBinding binding) => _byKey.Remove(KeyOf(binding), binding);
 
-    public void Match(List<string> keys, FieldTable headers, List<AmqpBinding> matches)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
     {
         foreach (var key in ignoresKeys ? [""] : keys)
             matches.AddRange(_byKey[key]);

@@ -35,7 +35,7 @@ internal sealed class PatternTree : IBindingIndex
             branch.Parent.Children!.Remove(branch.Word);
     }
 
-    public void Match(List<string> keys, FieldTable headers, List<AmqpBinding> matches)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
     {
         foreach (var branch in keys is [var only] ? Reach(only) : keys.SelectMany(Reach).Distinct())
         {

@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Wire;
+using LogCluster.Node.Records;
 
 namespace LogCluster.Amqp.Topologies;
 
@@ -6,33 +7,28 @@ namespace LogCluster.Amqp.Topologies;
 internal readonly record struct QueueArguments(FieldTable Table)
 {
     private const string TypeKey = "x-queue-type";
-    private const string ExpiresKey = "x-expires";
+    private const string PriorityKey = "x-max-priority";
     private const string SingleActiveKey = "x-single-active-consumer";
     private const string TopicKey = "x-topic";
 
     /// <summary>Ten years, as in RabbitMQ.</summary>
     public const long DurationMsMax = 315_360_000_000;
 
-    /// <summary>RabbitMQ acts on these and we do not, so a queue with one of them is refused.</summary>
-    private static readonly string[] Unsupported =
-    [
-        "x-message-ttl",
-        "x-dead-letter-exchange",
-        "x-dead-letter-routing-key",
-        "x-max-length",
-        "x-max-length-bytes",
-        "x-max-priority",
-        "x-delivery-limit",
-        "x-consumer-timeout",
-    ];
-
     /// <summary>A later declaration must repeat these, and the type.</summary>
-    public static IReadOnlyList<string> Compared { get; } = [ExpiresKey, SingleActiveKey, "x-queue-mode", "x-overflow", .. Unsupported];
+    public static IReadOnlyList<string> Compared { get; } =
+    [
+        SingleActiveKey,
+        PriorityKey,
+        "x-queue-mode",
+        .. QueueTerms.Keys.Where(key => key != QueueTerms.ConsumerTimeoutKey).Select(key => $"x-{key}"),
+    ];
 
     public string Type => Table.Find(TypeKey)?.ToString() ?? "classic";
 
-    /// <summary>The queue is deleted when it was not used for so long.</summary>
-    public long? ExpiresMs => Table.Find(ExpiresKey)?.Integer;
+    public bool IsQuorum => Type == "quorum";
+
+    /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
+    public int PriorityMax => (int)(Table.Find(PriorityKey)?.Integer ?? 0);
 
     public bool HasSingleActiveConsumer => Table.Find(SingleActiveKey)?.Flag == true;
 
@@ -49,10 +45,15 @@ internal readonly record struct QueueArguments(FieldTable Table)
             {
                 TypeKey when field.Text == "stream" => "streams are not supported; read the topic of a queue with a client of Kafka",
                 TypeKey when field.Text is not ("classic" or "quorum") => "it must be classic or quorum",
-                ExpiresKey when field.Integer is not (> 0 and <= DurationMsMax) => "it must be a positive number of milliseconds",
+                PriorityKey when field.Integer is not (>= 0 and <= byte.MaxValue) => "it must be a number up to 255",
+                PriorityKey when IsQuorum || Topic is not null => "only a classic queue without x-topic has priorities",
+                "x-delivery-limit" when !IsQuorum => "only a quorum queue counts deliveries",
+                "x-max-length" or "x-max-length-bytes" when Topic is not null =>
+                    "a queue over an existing topic has no limit of its length",
+                "x-dead-letter-routing-key" when Table.Find("x-dead-letter-exchange") is null => "it needs x-dead-letter-exchange",
                 SingleActiveKey when field.Flag is null => "it must be a boolean",
                 TopicKey when field.Text is null or "" => "it must be the name of a topic",
-                var name when Unsupported.Contains(name, StringComparer.Ordinal) => "LogCluster does not support it",
+                ['x', '-', .. var key] => QueueTerms.FaultOf(key, field),
                 _ => null,
             };
             if (fault is not null)

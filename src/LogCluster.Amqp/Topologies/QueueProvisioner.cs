@@ -31,8 +31,14 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     {
         if (await node.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
             return null;
-        if (queue.Record.OwnsTopic && FindOwnTopic(queue) is null && await TryCreateTopicAsync(queue) is not { Refusal: 0 } and var failed)
+        if (
+            queue.Record.OwnsTopic
+            && FindOwnTopic(queue) is null
+            && await TryCreateTopicAsync(queue, TopicFor(queue)) is not { Refusal: 0 } and var failed
+        )
             return failed;
+        if (queue.IsDelayQueue && await TryCreateTopicAsync(queue, DelayTopicFor(queue)) is not { Refusal: 0 } and var refused)
+            return refused;
         if (!queue.Record.OwnsTopic && queue.IsLost(node.Image))
             return Refusal($"the topic or the node of {queue} is gone");
         if (!OwnsGroup(queue))
@@ -59,9 +65,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             await MarkGroupAsync(queue, id: null);
         }
 
-        if (FindOwnTopic(queue) is { } topic)
+        foreach (var topic in OwnTopics(queue))
             await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
-        return !OwnsGroup(queue) && FindOwnTopic(queue) is null;
+        return !OwnsGroup(queue) && OwnTopics(queue) is [];
     }
 
     public Task<ChangeResult?> TryChangeGroupAsync(AmqpQueue queue, GroupStep step)
@@ -114,17 +120,17 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return error == ErrorCode.GroupIdNotFound ? GroupExists(groupId) : Outcome(error, "the group of the queue cannot be created");
     }
 
-    private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue)
+    private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue, CreateTopicsRequest.CreatableTopic topic)
     {
-        var name = queue.Record.Topic;
-        if (node.Image.FindTopic(name) is not null)
-            return FindOwnTopic(queue) is null
-                ? Refusal($"the topic '{name}' exists; to read it as a queue, declare one with the argument x-topic")
-                : null;
+        bool IsOwn() => OwnTopics(queue).Exists(own => own.Name == topic.Name);
+        if (node.Image.FindTopic(topic.Name) is not null)
+            return IsOwn()
+                ? new()
+                : Refusal($"the topic '{topic.Name}' exists; to read it as a queue, declare one with the argument x-topic");
         var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
-        var created = (await node.Topics.CreateAsync(sender, new() { Topics = [TopicFor(queue)] })).Topics[0];
+        var created = (await node.Topics.CreateAsync(sender, new() { Topics = [topic] })).Topics[0];
         // The brokers are enough, but one takes no replicas for now. A client would take 406 for its own mistake.
-        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= TopicFor(queue).ReplicationFactor)
+        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= topic.ReplicationFactor)
         {
             await node.PauseAsync(PlacementRetryMs);
             return null;
@@ -132,7 +138,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
 
         return created.ErrorCode switch
         {
-            ErrorCode.None or ErrorCode.TopicAlreadyExists => FindOwnTopic(queue) is null ? null : new(),
+            ErrorCode.None or ErrorCode.TopicAlreadyExists => IsOwn() ? new() : null,
             ErrorCode.InvalidTopicException => new()
             {
                 Refusal = (short)ReplyCode.PreconditionFailed,
@@ -173,6 +179,20 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             ],
         };
     }
+
+    /// <summary>The retention of an exchange topic spares its pending messages.</summary>
+    private CreateTopicsRequest.CreatableTopic DelayTopicFor(AmqpQueue queue)
+    {
+        var topic = TopicFor(queue);
+        topic.Name = queue.Record.DelayTopic;
+        topic.Configs.Find(setting => setting.Name == "retention.ms")!.Value = "600000";
+        topic.Configs.Add(new() { Name = "exchange.type", Value = "fanout" });
+        topic.Configs.Add(new() { Name = "exchange.bindings", Value = queue.Record.Topic });
+        return topic;
+    }
+
+    private List<TopicImage> OwnTopics(AmqpQueue queue) =>
+        [.. new[] { queue.IsDelayQueue ? queue.FindInlet(node.Image) : null, FindOwnTopic(queue) }.OfType<TopicImage>()];
 
     private async Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id)
     {

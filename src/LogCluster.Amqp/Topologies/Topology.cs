@@ -19,6 +19,7 @@ internal sealed class Topology
     private readonly Dictionary<(string VirtualHost, string Name), AmqpQueue> _queues = [];
     private readonly Dictionary<Uuid, AmqpBinding> _bindings = [];
     private readonly Dictionary<(Uuid, Uuid, string, string), AmqpBinding> _byIdentity = [];
+    private readonly Dictionary<Uuid, AmqpPolicy> _policies = [];
 
     /// <summary>By exchange. The first message builds an index, so a copy that routes nothing has none.</summary>
     private readonly Dictionary<Uuid, IBindingIndex> _indexes = [];
@@ -33,6 +34,11 @@ internal sealed class Topology
 
     /// <summary>In every phase.</summary>
     public IEnumerable<AmqpQueue> Queues => _queues.Values;
+
+    public IEnumerable<AmqpPolicy> Policies => _policies.Values;
+
+    /// <summary>Rises with each change of a policy.</summary>
+    public long PolicyChanges { get; private set; }
 
     /// <param name="value">Null deletes the object.</param>
     public static StateRecord RecordOf(Uuid id, IMessage? value)
@@ -67,6 +73,8 @@ internal sealed class Topology
             Unlink(binding);
         if (_destinations.Remove(id, out var former))
             Unlink(former);
+        if (_policies.Remove(id, out var policy))
+            Unlink(policy);
         switch (value.IsEmpty ? null : MessageKinds.Decode((sbyte)value[0], value[1..]))
         {
             case ExchangeRecord exchange:
@@ -74,6 +82,9 @@ internal sealed class Topology
                 break;
             case QueueRecord queue:
                 Link(new AmqpQueue(queue), _queues);
+                break;
+            case PolicyRecord record:
+                Link(new AmqpPolicy(record));
                 break;
             case BindingRecord record:
                 Link(new AmqpBinding(record));
@@ -84,7 +95,7 @@ internal sealed class Topology
     }
 
     /// <summary>Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end.</summary>
-    public void Route(AmqpExchange first, List<string> keys, FieldTable headers, Authorizer authorizer, List<AmqpQueue> queues)
+    public void Route(AmqpExchange first, List<string> keys, MessageProperties properties, Authorizer authorizer, List<AmqpQueue> queues)
     {
         HashSet<Destination> visited = [first];
         List<AmqpExchange> exchanges = [first];
@@ -92,8 +103,15 @@ internal sealed class Topology
         for (var i = 0; i < exchanges.Count; i++)
         {
             var exchange = exchanges[i];
+            if (exchange.DelayQueue is { } name && DelayedExchanges.DelayMsOf(properties) > 0)
+            {
+                if (FindQueue(exchange.VirtualHost, name) is { Phase: QueuePhase.Ready } delayQueue)
+                    queues.Add(delayQueue);
+                continue;
+            }
+
             matches.Clear();
-            IndexOf(exchange).Match(keys, headers, matches);
+            IndexOf(exchange).Match(keys, properties, matches);
             var hasWay = false;
             foreach (var binding in matches)
                 hasWay |= TryVisit(exchange, Find(binding.Record.Target), binding.Owner);
@@ -119,7 +137,7 @@ internal sealed class Topology
     {
         if (_indexes.TryGetValue(exchange.Id, out var index))
             return index;
-        index = IBindingIndex.For(exchange.Record.Type)
+        index = IBindingIndex.For(exchange.Record.Type, exchange.Arguments)
             ?? throw AmqpException.Precondition($"this node is too old for the type of {exchange}");
         foreach (var binding in BindingsFrom[exchange.Id])
             index.Add(binding);
@@ -131,6 +149,34 @@ internal sealed class Topology
     {
         _destinations[destination.Id] = byName[(destination.VirtualHost, destination.Name)] = destination;
         MemoryBytes += destination.MemoryBytes;
+        ChoosePolicy(destination);
+    }
+
+    private void ChoosePolicy(Destination destination)
+    {
+        foreach (var policy in Policies.Where(policy => policy.Claims(destination)))
+            destination.Follow(policy);
+    }
+
+    private void Link(AmqpPolicy policy)
+    {
+        _policies.Add(policy.Record.Id, policy);
+        foreach (var destination in _destinations.Values.Where(policy.Claims))
+            destination.Follow(policy);
+        MemoryBytes += policy.MemoryBytes;
+        PolicyChanges++;
+    }
+
+    private void Unlink(AmqpPolicy policy)
+    {
+        foreach (var destination in _destinations.Values.Where(destination => destination.Policy == policy))
+        {
+            destination.Follow(null);
+            ChoosePolicy(destination);
+        }
+
+        MemoryBytes -= policy.MemoryBytes;
+        PolicyChanges++;
     }
 
     private void Unlink(Destination destination)

@@ -13,7 +13,8 @@ namespace LogCluster.Amqp.Topologies;
 
 /// <summary>This node's copy of the topology, and its way to the leader; see <see cref="TopologyLeases"/>. Thread-safe.</summary>
 /// <param name="onQueueDeleted">Gets the id of each queue that was ready and is no more.</param>
-internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uuid> onQueueDeleted)
+/// <param name="onTermsChanged">Called when queues may have other terms.</param>
+internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uuid> onQueueDeleted, Action onTermsChanged)
 {
     private const int RetryPauseMs = 50;
 
@@ -27,6 +28,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
     private Topology _state = new();
     private long _seenOffset;
+    private (Topology?, long) _announcedPolicies;
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
 
@@ -47,6 +49,16 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     /// <summary>The copy shows no record from this offset on.</summary>
     public long SeenOffset => Volatile.Read(ref _seenOffset);
 
+    public List<AmqpPolicy> Policies
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _state.Policies];
+        }
+    }
+
+    /// <summary>With the delay queues, which clients must not see.</summary>
     public List<AmqpQueue> Queues
     {
         get
@@ -67,13 +79,20 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     public AmqpQueue? FindQueue(string virtualHost, string name)
     {
         lock (_lock)
-            return IfReady(_state.FindQueue(virtualHost, name));
+            return IfReady(_state.FindQueue(virtualHost, name)) is { IsDelayQueue: false } queue ? queue : null;
     }
 
     public AmqpQueue? FindQueue(Uuid id)
     {
         lock (_lock)
             return IfReady(_state.Find(id));
+    }
+
+    /// <summary>Under the lock, because a queue has another policy for a moment while its own is replaced.</summary>
+    public QueueTerms? TermsOf(Uuid queue)
+    {
+        lock (_lock)
+            return IfReady(_state.Find(queue))?.Terms;
     }
 
     public AmqpBinding? FindBinding(BindingRecord like)
@@ -83,12 +102,12 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     }
 
     /// <inheritdoc cref="Topology.Route"/>
-    public void Route(AmqpExchange exchange, List<string> keys, FieldTable headers, List<AmqpQueue> queues)
+    public void Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
     {
         lock (_lock)
         {
             if (_state.Find(exchange.Id) is AmqpExchange current)
-                _state.Route(current, keys, headers, node.Authorizer, queues);
+                _state.Route(current, keys, properties, node.Authorizer, queues);
         }
     }
 
@@ -134,6 +153,9 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
             if (offset < response.EndOffset)
                 continue;
             Use(state);
+            if (_announcedPolicies != (state, state.PolicyChanges))
+                onTermsChanged();
+            _announcedPolicies = (state, state.PolicyChanges);
             Volatile.Write(ref _leaseStartMs, askedMs);
             _applied.Advance(offset);
         }

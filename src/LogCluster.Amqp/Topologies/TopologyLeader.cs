@@ -83,6 +83,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         var result = call.Body switch
         {
             ExchangeRecord exchange => await ChangeAsync(machine => machine.Declare(exchange), _ => null),
+            PolicyRecord policy => await ChangeAsync(machine => machine.Declare(policy), _ => null),
             BindingRecord binding => await ChangeAsync(machine => machine.Declare(binding), _ => null),
             QueueRecord queue => await ChangeAsync(
                 machine => machine.Declare(queue),

@@ -51,6 +51,11 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
     {
         if (State.FindExchange(exchange.VirtualHost, exchange.Name) is not null)
             return null;
+        if (
+            new AmqpExchange(exchange).DelayQueue is { } name
+            && State.FindQueue(exchange.VirtualHost, name) is not { Phase: QueuePhase.Ready }
+        )
+            return Refusal(ReplyCode.NotFound, "the exchange has just been deleted");
         exchange = CopyOf(exchange);
         exchange.Id = node.NewId();
         return Create(exchange.Id, exchange);
@@ -58,7 +63,14 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 
     public ChangeResult? Declare(QueueRecord queue)
     {
-        if (State.FindQueue(queue.VirtualHost, queue.Name) is not null)
+        if (State.Find(queue.Id) is AmqpQueue { Phase: QueuePhase.Ready } known)
+        {
+            var changed = CopyOf(known.Record);
+            changed.Owner = queue.Owner;
+            Write(changed.Id, changed);
+        }
+
+        if (!queue.Id.IsZero || State.FindQueue(queue.VirtualHost, queue.Name) is not null)
             return null;
         queue = CopyOf(queue);
         queue.Id = node.NewId();
@@ -78,6 +90,16 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         return Create(binding.Id, binding);
     }
 
+    public ChangeResult? Declare(PolicyRecord policy)
+    {
+        policy = CopyOf(policy);
+        policy.Id = State
+            .Policies.FirstOrDefault(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name))
+            ?.Record.Id
+            ?? node.NewId();
+        return Create(policy.Id, policy);
+    }
+
     public ChangeResult? Remove(TopologyRemoval removal, NodeId sender)
     {
         switch (State.Find(removal.Id))
@@ -86,6 +108,10 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 return Refusal(ReplyCode.PreconditionFailed, $"{exchange} in use");
             case AmqpQueue queue when removal.IsFromOwner && queue.OwnerOf(0, node) != sender:
                 return Refusal(ReplyCode.PreconditionFailed, $"{queue} has another owner");
+            case AmqpQueue { IsDelayQueue: true } queue
+                when State.FindExchange(queue.VirtualHost, queue.Record.DelayedExchange) is { DelayQueue: not null } delayed:
+                Delete(delayed.Id);
+                break;
             case AmqpQueue { IsInMemory: false } queue:
                 Move(queue, QueuePhase.Deleting, queue.Record.TopicId);
                 break;
@@ -94,6 +120,9 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 break;
             case null when State.FindBinding(removal.Id) is { } binding:
                 Unbind(binding);
+                break;
+            case null when State.Policies.Any(policy => policy.Record.Id == removal.Id):
+                Write(removal.Id, null);
                 break;
         }
 
@@ -114,6 +143,8 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 
     public void Delete(Uuid id)
     {
+        if (State.Find(id) is AmqpExchange { DelayQueue: { } name } exchange && State.FindQueue(exchange.VirtualHost, name) is { } queue)
+            Move(queue, QueuePhase.Deleting, queue.Record.TopicId);
         Write(id, null);
         _deleted.Push(id);
     }

@@ -1,18 +1,21 @@
 using System.Buffers.Binary;
+using System.Text;
 using System.Text.Unicode;
 
 namespace LogCluster.Amqp.Wire;
 
 /// <summary>
-/// A message as it travels inside the cluster, in one piece of memory. The first three parts are its head.
+/// A message as it travels inside the cluster, in one piece of memory. All before the body is its head.
 /// <code>
-/// exchange (short string) | routing key (short string) | properties (long string) | body
+/// exchange (short string) | routing key (short string) | 1 for a dead letter (octet) | size (3 octets) | properties | body
 /// </code>
 /// </summary>
 internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 {
     /// <summary>RabbitMQ's default.</summary>
     public const int BodyBytesMax = 16 << 20;
+
+    private const int SizeMask = 0xFF_FFFF;
 
     /// <summary>An estimate of its memory, with the objects that track it.</summary>
     public int MemoryBytes => MemoryBytesOf(Bytes.Length);
@@ -28,9 +31,14 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 
     public ReadOnlyMemory<byte> Body => Bytes[HeadBytes..];
 
+    /// <summary>The cluster has written its header x-death, and not its publisher.</summary>
+    public bool IsDeadLetter => Bytes.Span[RouteBytes] == 1;
+
+    public string Exchange => Encoding.UTF8.GetString(Route.Slice(1, Route[0]));
+
     private int RouteBytes => Bytes.Span[0] + Bytes.Span[Bytes.Span[0] + 1] + 2;
 
-    private int HeadBytes => RouteBytes + sizeof(int) + BinaryPrimitives.ReadInt32BigEndian(Bytes.Span[RouteBytes..]);
+    private int HeadBytes => RouteBytes + sizeof(int) + (BinaryPrimitives.ReadInt32BigEndian(Bytes.Span[RouteBytes..]) & SizeMask);
 
     public static int MemoryBytesOf(int sizeBytes) => sizeBytes + 256;
 
@@ -44,9 +52,10 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return bytes;
     }
 
-    public static AmqpMessage Of(ReadOnlySpan<byte> route, MessageProperties properties, ReadOnlySpan<byte> body)
+    public static AmqpMessage Of(ReadOnlySpan<byte> route, MessageProperties properties, ReadOnlySpan<byte> body, bool isDeadLetter = false)
     {
         var bytes = Allocate(route, properties.Bytes.Span, body.Length);
+        bytes[route.Length] = Convert.ToByte(isDeadLetter);
         body.CopyTo(bytes.AsSpan(bytes.Length - body.Length));
         return new(bytes);
     }
@@ -60,7 +69,7 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
             var reader = new FieldReader(bytes.AsMemory(0, head.Length));
             var exchange = reader.ShortBytes();
             var key = reader.ShortBytes();
-            new MessageProperties(reader.LongBytes()).Check();
+            new MessageProperties(reader.Take(reader.Long() & SizeMask)).Check();
             return reader.IsAtEnd && Utf8.IsValid(exchange.Span) && Utf8.IsValid(key.Span) ? new(bytes) : null;
         }
         catch (AmqpException)
@@ -69,5 +78,9 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         }
     }
 
-    public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span);
+    public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, IsDeadLetter);
+
+    /// <summary>Its routing key, and those of the header CC.</summary>
+    public List<string> ListKeys() =>
+        [Encoding.UTF8.GetString(RoutingKey), .. (Properties.Headers.Find("CC")?.Items ?? []).Select(item => item.Text).OfType<string>()];
 }

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using LogCluster.Core.Wire;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Wire;
 
@@ -101,6 +102,23 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
 
     public static Field Of(string name, FieldTable table) => new(Encoding.UTF8.GetBytes(name), 'F', table.Bytes);
 
+    /// <param name="type">One with eight bytes: a long integer or a timestamp.</param>
+    public static Field Of(string name, long number, char type = 'l')
+    {
+        var bytes = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
+        return new(Encoding.UTF8.GetBytes(name), type, bytes);
+    }
+
+    /// <summary>An array. The names of its items do not count.</summary>
+    public static Field Of(string name, IEnumerable<Field> items)
+    {
+        using var writer = new WireWriter();
+        foreach (var item in items)
+            item.WriteValue(writer);
+        return new(Encoding.UTF8.GetBytes(name), 'A', writer.WrittenSpan.ToArray());
+    }
+
     public static Field Read(ref FieldReader reader, bool hasName)
     {
         var name = hasName ? reader.ShortBytes() : default;
@@ -121,7 +139,13 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
 
     public void WriteTo(WireWriter writer)
     {
-        writer.WriteRaw([checked((byte)NameUtf8.Length), .. NameUtf8.Span, (byte)Type]);
+        writer.WriteRaw([checked((byte)NameUtf8.Length), .. NameUtf8.Span]);
+        WriteValue(writer);
+    }
+
+    private void WriteValue(WireWriter writer)
+    {
+        writer.WriteRaw([(byte)Type]);
         if (FixedBytesOf(Type) is null)
             writer.WriteInt32(Value.Length);
         writer.WriteRaw(Value.Span);

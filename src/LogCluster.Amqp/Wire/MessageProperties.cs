@@ -17,8 +17,10 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     private const int HeadersBit = 13;
     private const int DeliveryModeBit = 12;
     private const int PriorityBit = 11;
+    private const int CorrelationIdBit = 10;
     private const int ReplyToBit = 9;
     private const int ExpirationBit = 8;
+    private const int MessageIdBit = 7;
     private const int TimestampBit = 6;
     private const int UserIdBit = 4;
     private const int LastBit = 2;
@@ -27,6 +29,14 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     public static MessageProperties Persistent { get; } = new(new byte[] { 0x10, 0, 2 });
 
     public FieldTable Headers => Has(HeadersBit) ? new(Bytes[Find(HeadersBit)][sizeof(int)..]) : default;
+
+    public int Priority => Has(PriorityBit) ? Bytes.Span[Find(PriorityBit)][0] : 0;
+
+    public ReadOnlySpan<byte> EncodedCorrelationId => Bytes.Span[Find(CorrelationIdBit)];
+
+    public ReadOnlySpan<byte> EncodedMessageId => Bytes.Span[Find(MessageIdBit)];
+
+    public ReadOnlySpan<byte> EncodedTimestamp => Bytes.Span[Find(TimestampBit)];
 
     public string? ReplyTo => TextAt(ReplyToBit);
 
@@ -37,12 +47,14 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     /// <summary>The expiration, if it is a number.</summary>
     public long? TtlMs => long.TryParse(Expiration, NumberStyles.None, CultureInfo.InvariantCulture, out var ms) ? ms : null;
 
+    public bool FitIntoFrame => Bytes.Length <= FrameRoomBytes;
+
     private ushort Flags => new FieldReader(Bytes).Short();
 
     /// <summary>Throws <see cref="AmqpException"/> if they are malformed, and would break the consumer that gets them.</summary>
     public void Check()
     {
-        if (Find(LastBit).End.Value != Bytes.Length || Flags % (1 << LastBit) != 0 || Bytes.Length > FrameRoomBytes)
+        if (Find(LastBit).End.Value != Bytes.Length || Flags % (1 << LastBit) != 0 || !FitIntoFrame)
             throw new AmqpException(ReplyCode.FrameError, "the properties of a message are malformed, or too large for a frame");
         FieldTable.Checked(Headers.Bytes);
     }
@@ -57,11 +69,18 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     /// <param name="address">In ASCII.</param>
     public MessageProperties WithReplyTo(string address) => With(ReplyToBit, [(byte)address.Length], Encoding.ASCII.GetBytes(address));
 
+    /// <summary>Adds a header, or replaces it.</summary>
+    public MessageProperties WithHeader(Field header) =>
+        WithHeaders(FieldTable.Of(Headers.Fields.Where(field => field.Name != header.Name).Append(header)));
+
+    public MessageProperties WithoutExpiration() => With(ExpirationBit, [], []);
+
+    /// <param name="size">Empty removes the value.</param>
     private MessageProperties With(int bit, ReadOnlySpan<byte> size, ReadOnlySpan<byte> value)
     {
         var old = Find(bit);
         byte[] bytes = [.. Bytes.Span[..old.Start], .. size, .. value, .. Bytes.Span[old.End..]];
-        BinaryPrimitives.WriteUInt16BigEndian(bytes, (ushort)(Flags | (1 << bit)));
+        BinaryPrimitives.WriteUInt16BigEndian(bytes, (ushort)(size.IsEmpty ? Flags & ~(1 << bit) : Flags | (1 << bit)));
         return new(bytes);
     }
 

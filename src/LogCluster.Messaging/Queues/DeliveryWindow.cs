@@ -423,6 +423,12 @@ public sealed class DeliveryWindow
         return record;
     }
 
+    /// <summary>A record that it has not read yet counts as available.</summary>
+    public RecordState StateOf(long offset) =>
+        offset < EndOffset ? _byOffset.GetValueOrDefault(offset)?.Value.State ?? RecordState.Done
+        : _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? RecordState.Done
+        : RecordState.Available;
+
     public void Settle(long offset, Settlement settlement)
     {
         var record = _byOffset[offset].Value;
@@ -437,9 +443,10 @@ public sealed class DeliveryWindow
             case Settlement.Rejected:
                 BeginArchiving(record, DeathReason.Rejected);
                 break;
-            case Settlement.Requeued:
-                // The count stays at one, or Kafka would give the record up after a way back.
-                record.DeliveryCount = Math.Max(record.DeliveryCount, (short)1);
+            case Settlement.Requeued or Settlement.Failed:
+                // Unless the queue needs it, the count stays at one, or Kafka would give the record up after a way back.
+                if (record.DeliveryCount == 0 || settlement == Settlement.Failed)
+                    record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
                 Retry(record);
                 break;
             case Settlement.Unseen:
@@ -451,11 +458,11 @@ public sealed class DeliveryWindow
         }
     }
 
-    /// <summary>Archives the available records, and all that it has not read below an offset.</summary>
+    /// <summary>Archives the records below an offset that are available, or that it has not read.</summary>
     public void Purge(long belowOffset)
     {
-        while (_available.TryDequeue(out var record, out _))
-            Finish(record, DeliveryState.Archived);
+        while (_available.TryPeek(out _, out var offset) && offset < belowOffset)
+            Finish(_available.Dequeue(), DeliveryState.Archived);
         SkipTo(belowOffset, loss: null);
     }
 
@@ -465,18 +472,22 @@ public sealed class DeliveryWindow
     public void CompleteArchiving(QueueNotes.DeadLetter letter, bool hasDeadLetter)
     {
         if (_archiving.Remove(letter.Offset, out var record))
-        {
             Finish(record, DeliveryState.Archived);
-        }
-        else if (letter.Offset >= EndOffset)
-        {
-            var archived = new StateRange(letter.Offset, letter.Offset, DeliveryState.Archived, letter.DeliveryCount);
-            RecordChange(archived);
-            _ahead.Merge(archived);
-            MoveEnd(EndOffset);
-        }
+        else
+            ArchiveAhead(letter.Offset, letter.DeliveryCount);
         DeadCount++;
         _observer.OnDead((DeathReason)letter.Reason, hasDeadLetter);
+    }
+
+    /// <summary>Archives a record if the window has not reached it.</summary>
+    public void ArchiveAhead(long offset, short deliveryCount)
+    {
+        if (offset < EndOffset)
+            return;
+        var archived = new StateRange(offset, offset, DeliveryState.Archived, deliveryCount);
+        RecordChange(archived);
+        _ahead.Merge(archived);
+        MoveEnd(EndOffset);
     }
 
     /// <summary>The record that a member gets next. Records before it that cannot be delivered any more are given up here.</summary>

@@ -102,6 +102,9 @@ public enum Settlement : sbyte
 
     /// <summary>The log no longer has it.</summary>
     Missing,
+
+    /// <summary>Like <see cref="Requeued"/>, in a queue that counts each return.</summary>
+    Failed,
 }
 
 /// <summary>Why a group gives up a record. The numbers are stored.</summary>

@@ -133,6 +133,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>All records below this offset are done, also for the next leader.</summary>
     public long StoredStartOffset { get; private set; }
 
+    /// <summary>The state that the borrower of records keeps with that of the queue.</summary>
+    public ReadOnlyMemory<byte> BorrowerNotes { get; private set; }
+
+    private bool HasNewNotes =>
+        InFlight != _written.Notes?.InFlight || !BorrowerNotes.Span.SequenceEqual((_written.Notes?.OfBorrower ?? default).Span);
+
     private long MonotonicMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
@@ -243,7 +249,17 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         });
 
     /// <summary>Archives all records that wait for a consumer. The result holds only after <see cref="StoreAsync"/>.</summary>
-    public void Purge() => Change(window => window.Purge(Log.EndFor(window.Settings.Scan)));
+    public void Purge(long belowOffset = long.MaxValue) =>
+        Change(window => window.Purge(Math.Min(belowOffset, Log.EndFor(window.Settings.Scan))));
+
+    /// <inheritdoc cref="DeliveryWindow.ArchiveAhead"/>
+    public void ArchiveAhead(long offset) => Change(window => window.ArchiveAhead(offset, deliveryCount: 1));
+
+    /// <inheritdoc cref="DeliveryWindow.StateOf"/>
+    public RecordState StateOf(long offset) => Use(window => window.StateOf(offset));
+
+    /// <summary>They are stored no earlier than the changes so far.</summary>
+    public void SetBorrowerNotes(ReadOnlyMemory<byte> notes) => Change(_ => BorrowerNotes = notes);
 
     public void Undo(Acquisition acquisition) => Change(window => window.Undo(acquisition));
 
@@ -278,7 +294,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     {
         long needed;
         lock (_lock)
-            needed = _writeCount + (_window?.HasChanges == true || InFlight != _written.Notes?.InFlight ? 1 : 0);
+            needed = _writeCount + (_window?.HasChanges == true || HasNewNotes ? 1 : 0);
         Wake();
         return await _stored.WaitForAsync(needed, StoreTimeout) switch
         {
@@ -333,6 +349,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         {
             Invariant.Check(_window is null && _writeCount == 0);
             _window = window;
+            BorrowerNotes = state.Notes?.OfBorrower ?? default;
             // A loss of power may take the state. But a group that is as old as its topic was served by each earlier leader.
             var isFirst = state is { Notes: null, StartOffset: < 0 } && (_epoch.Value == 0 || !OwnsAmqpTopic(services.Image));
             InheritedEndOffset = isFirst ? -1 : partition.Log.LogEndOffset;
@@ -386,8 +403,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             !_mustWrite
             && !window.HasChanges
             && last.WaitReason == waitReason
-            && (last.Acquired, last.Waiting, last.Dead, last.InFlight)
-                == (HeldCount(window), window.WaitingCount, window.DeadCount, InFlight);
+            && !HasNewNotes
+            && (last.Acquired, last.Waiting, last.Dead) == (HeldCount(window), window.WaitingCount, window.DeadCount);
         _written = _written.Ranges.Count > 0 ? _written with { Ranges = [] } : _written;
         if (isSame && MonotonicMs < _verifyAtMs)
             return null;
@@ -409,6 +426,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Waiting = window.WaitingCount,
                 Dead = window.DeadCount,
                 InFlight = InFlight,
+                OfBorrower = BorrowerNotes,
                 WaitReason = waitReason,
                 ListsLocks = locks is not null,
                 Locks = locks ?? [],

@@ -74,7 +74,7 @@ public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, No
 }
 
 /// <summary>The cluster, as a <see cref="Shipper"/> sees it.</summary>
-internal interface IInternalProducer
+public interface IInternalProducer
 {
     MetadataImage Image { get; }
 

@@ -5,7 +5,7 @@ namespace LogCluster.Messaging.Shipping;
 
 /// <summary>The records that a <see cref="Shipper"/> sends to one topic at a time: at most one batch for each partition.</summary>
 /// <param name="ImageOffset">The metadata has the topic from here on. A node with older metadata must not take it for deleted.</param>
-internal sealed record Shipment(Uuid TopicId, List<OutgoingBatch> Batches, long ImageOffset = 0);
+public sealed record Shipment(Uuid TopicId, List<OutgoingBatch> Batches, long ImageOffset = 0);
 
 /// <summary>The records of a shipment for one partition. The shipper gives them their place in the sequence of a producer.</summary>
 public sealed record OutgoingBatch(
@@ -22,7 +22,7 @@ public sealed record OutgoingBatch(
 /// Has records for a <see cref="Shipper"/>, and stores their shipment: an outbox of an exchange, or the dead records of a queue. The
 /// shipper uses the members below <see cref="RunAndReplicateAsync"/> only inside a step.
 /// </summary>
-internal interface IShipmentSource
+public interface IShipmentSource
 {
     bool IsClosed { get; }
 

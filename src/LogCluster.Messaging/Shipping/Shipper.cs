@@ -23,7 +23,7 @@ namespace LogCluster.Messaging.Shipping;
 /// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
 /// One call at a time.
 /// </summary>
-internal sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
+public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 

@@ -1,7 +1,9 @@
 using LogCluster.Amqp.Wire;
+using LogCluster.Core;
 using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
 
-namespace LogCluster.Amqp.Owners;
+namespace LogCluster.Amqp.Stores;
 
 /// <summary>The messages of one partition of a queue. Only its owner calls it, one call at a time.</summary>
 internal interface IQueueStore
@@ -15,12 +17,25 @@ internal interface IQueueStore
     /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
     int LeaderEpoch { get; }
 
+    /// <summary>The notes that were stored last, by this owner or a former one.</summary>
+    OwnerNotes ReadNotes();
+
     /// <summary>False if the store has closed before it was ready.</summary>
     /// <param name="wake">Called, on any thread, when there may be more messages than the last take has found, or the store closes.</param>
     Task<bool> OpenAsync(Action wake);
 
     /// <summary>Counts the messages that wait for a consumer.</summary>
     long CountReady();
+
+    /// <summary>
+    /// Counts them exactly, with the bytes of their bodies, and wakes its owner at the next message. Null while it has more to read for that.
+    /// </summary>
+    (long Count, long Bytes)? Measure();
+
+    /// <summary>Reads messages that are out, as far as the caller goes. Null for one that is lost. Throws <see cref="IOException"/>.</summary>
+    IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
+
+    bool IsDone(long offset);
 
     /// <summary>Adds the first messages that wait. Each is out until it is settled. The last one may exceed the bytes.</summary>
     void Take(int countMax, long bytesMax, List<StoredMessage> taken);
@@ -38,7 +53,7 @@ internal interface IQueueStore
     void Purge();
 
     /// <summary>Completes with true when all changes so far would survive a fail-over. Other calls go on meanwhile.</summary>
-    Task<bool> StoreAsync();
+    Task<bool> StoreAsync(OwnerNotes notes);
 
     /// <summary>Does its periodic work. Returns when it has more, on the monotonic clock.</summary>
     long Maintain();
@@ -47,4 +62,10 @@ internal interface IQueueStore
 }
 
 /// <param name="PublishedMs">On the wall clock.</param>
-internal readonly record struct StoredMessage(long Offset, bool IsRedelivered, long PublishedMs, AmqpMessage Message);
+/// <param name="ReturnCount">How often it was requeued. Only a queue that counts deliveries knows more than one time.</param>
+internal readonly record struct StoredMessage(long Offset, bool IsRedelivered, long PublishedMs, AmqpMessage Message, int ReturnCount = 0);
+
+internal static class Settlements
+{
+    public static bool GoesBack(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Unseen;
+}

@@ -1,9 +1,12 @@
+using LogCluster.Rules;
 using System.Text;
 using System.Text.Unicode;
+using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Records;
 
-namespace LogCluster.Amqp.Owners;
+namespace LogCluster.Amqp.Publishing;
 
 /// <summary>
 /// Maps messages to records and back. The body is the value, the routing key is the key, and headers with text or bytes are headers. One
@@ -14,33 +17,61 @@ internal static class MessageRecords
     private const string HeadHeader = "amqp.head";
 
     /// <param name="headers">Room to work in.</param>
-    public static void Append(RecordBatchBuilder batch, AmqpMessage message, long wallClockMs, List<RecordHeader> headers)
+    public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
         headers.Clear();
-        foreach (var field in message.Properties.Headers.Fields)
+        AddHeaders(message, queue, headers);
+        batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
+    }
+
+    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue)
+    {
+        var headers = new List<RecordHeader>();
+        AddHeaders(message, queue, headers);
+        return new(KeyOf(message).ToMemory(), message.Body, headers);
+    }
+
+    /// <summary>The priority of a record's message, without a copy of its body.</summary>
+    public static int PriorityOf(in RecordView record) => FindPublished(record, body: [])?.Properties.Priority ?? 0;
+
+    /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
+    /// <param name="queue">The routing key of a record whose key cannot be one.</param>
+    public static AmqpMessage ToMessage(in RecordView record, string queue)
+    {
+        if (FindPublished(record, record.Value.Span) is { } published)
+            return published;
+
+        var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
+        var properties =
+            record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
+        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
+    }
+
+    private static AmqpMessage? FindPublished(in RecordView record, ReadOnlySpan<byte> body)
+    {
+        foreach (var header in record.Headers)
+        {
+            if (Ascii.Equals(header.KeyUtf8, HeadHeader) && AmqpMessage.TryJoin(header.Value.Span, body) is { } published)
+                return published;
+        }
+
+        return null;
+    }
+
+    private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
+
+    /// <summary>An exchange topic gets none of the publisher's headers, since it would take them for instructions.</summary>
+    private static void AddHeaders(AmqpMessage message, AmqpQueue queue, List<RecordHeader> headers)
+    {
+        if (queue.IsDelayQueue)
+            headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{DelayedExchanges.DelayMsOf(message.Properties)}"));
+        foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers.Fields)
         {
             if (field is { IsTextOrBytes: true, Name: not HeadHeader and var name })
                 headers.Add(new(name, field.Value));
         }
 
         headers.Add(new(HeadHeader, message.Head));
-        batch.Append(wallClockMs, message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey), message.Body.Span, headers);
-    }
-
-    /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
-    /// <param name="queue">The routing key of a record whose key cannot be one.</param>
-    public static AmqpMessage ToMessage(in RecordView record, string queue)
-    {
-        foreach (var header in record.Headers)
-        {
-            if (Ascii.Equals(header.KeyUtf8, HeadHeader) && AmqpMessage.TryJoin(header.Value.Span, record.Value.Span) is { } published)
-                return published;
-        }
-
-        var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
-        var properties =
-            record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
-        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
     }
 
     /// <summary>Leaves out those that no frame could carry. Of several with one name the last counts, as in Kafka's clients.</summary>

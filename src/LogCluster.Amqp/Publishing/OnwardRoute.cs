@@ -1,0 +1,72 @@
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+
+namespace LogCluster.Amqp.Publishing;
+
+/// <summary>
+/// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
+/// The user who has named a dead-letter exchange needs the rights for that way as long as it is used (decision 0022).
+/// </summary>
+internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, TopologyCopy topology, AmqpContext node)
+{
+    /// <summary>Null if the messages go with the rights of the node.</summary>
+    public Sender? Owner { get; } =
+        terms.DeadLetterOwner.Length == 0 ? null : new(Caller.TryParse(terms.DeadLetterOwner)!, AmqpContext.ClientId, "AMQP dead letters");
+
+    private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : terms.DeadLetterExchange;
+
+    public AmqpMessage Compose(AmqpMessage message, ForwardReason reason) =>
+        reason == ForwardReason.Due
+            ? DelayedExchanges.AsDue(message)
+            : DeadLetters.Compose(message, reason, queue.Name, terms, node.Runtime.WallClockMs);
+
+    /// <summary>Finds the queues for a composed message, or else says which right the owner lacks.</summary>
+    public (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message)
+    {
+        var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(message.ListKeys()));
+        if (FindDenial(entries) is { } denial)
+            return (targets, denial);
+        // A history that fills a whole frame has gone on for long enough.
+        if (!message.Properties.FitIntoFrame)
+            return (targets, null);
+        if (entries is [AmqpExchange exchange])
+            topology.Route(exchange, message.ListKeys(), message.Properties, targets);
+        targets.AddRange(entries.OfType<AmqpQueue>());
+        var circle = DeadLetters.QueuesOfCircle(message);
+        targets.RemoveAll(target => circle.Contains(target.Name));
+        return (targets, null);
+    }
+
+    /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
+    public string? FindDenial() => FindDenial(EntriesOf(terms.DeadLetterKey is { } key ? [key] : []));
+
+    private string? FindDenial(List<Destination> entries) =>
+        Owner is null
+            ? null
+            : node.Queues.Services.Producer.Owners.FindDenial(
+                Owner,
+                [
+                    new(AclOperation.Read, queue.Guarded.Name),
+                    .. entries.Select(entry => new TopicRight(AclOperation.Write, entry.Guarded.Name)),
+                ]
+            );
+
+    /// <summary>The exchange, or for the default exchange the queues of the keys.</summary>
+    private List<Destination> EntriesOf(List<string> keys)
+    {
+        List<Destination> entries = [];
+        if (ExchangeName is { } name && topology.FindExchange(queue.VirtualHost, name) is { } exchange)
+            entries.Add(exchange);
+        foreach (var key in ExchangeName == "" ? keys.Distinct(StringComparer.Ordinal) : [])
+        {
+            if (topology.FindQueue(queue.VirtualHost, key) is { } named)
+                entries.Add(named);
+        }
+
+        return entries;
+    }
+}

@@ -1,0 +1,42 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using LogCluster.Amqp.Wire;
+
+namespace LogCluster.Amqp.Topologies;
+
+/// <summary>
+/// The rules of the type <c>x-delayed-message</c>, as RabbitMQ's plug-in defined it. Such an exchange has a delay queue, which no client
+/// sees. That queue is filled through one of our exchange topics, and its owner forwards each message by the bindings of that moment.
+/// <code>
+/// publish with x-delay --> NAME-delayed, an exchange topic --when due--> NAME-due, the delay queue --bindings--> queues
+/// </code>
+/// </summary>
+internal static class DelayedExchanges
+{
+    public const string Type = "x-delayed-message";
+
+    /// <summary>Names the type by which it routes.</summary>
+    public const string TypeArgument = "x-delayed-type";
+    private const string Header = "x-delay";
+
+    /// <summary>No client can declare it, since its prefix is reserved.</summary>
+    public static string QueueNameOf(string exchange) => $"amq.delayed.{exchange}";
+
+    /// <summary>0 for a message that is routed at once. Clients send the header as any kind of number, or as text.</summary>
+    public static long DelayMsOf(MessageProperties properties)
+    {
+        double delayMs = properties.Headers.Find(Header) switch
+        {
+            { Integer: { } whole } => whole,
+            { Type: 'd' } field => BinaryPrimitives.ReadDoubleBigEndian(field.Value.Span),
+            { Type: 'f' } field => BinaryPrimitives.ReadSingleBigEndian(field.Value.Span),
+            { Text: { } text } when double.TryParse(text, CultureInfo.InvariantCulture, out var parsed) => parsed,
+            _ => 0,
+        };
+        return delayMs > 0 ? (long)Math.Min(delayMs, QueueArguments.DurationMsMax) : 0;
+    }
+
+    /// <summary>The delay of a due message is negative, so no exchange delays it again.</summary>
+    public static AmqpMessage AsDue(AmqpMessage message) =>
+        message.With(message.Properties.WithHeader(Field.Of(Header, -DelayMsOf(message.Properties))));
+}
