@@ -1,10 +1,12 @@
 using LogCluster.Amqp.Channels;
 using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Management;
 using LogCluster.Amqp.Owners;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
@@ -67,6 +69,7 @@ public sealed class AmqpNode : ILinkReceiver
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _gateway.Topology.RunAsync));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP owners", () => RepeatAsync(StartOwnersAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _owners.WatchAsync));
     }
 
     /// <summary>A log was created that could not be created before.</summary>
@@ -75,11 +78,15 @@ public sealed class AmqpNode : ILinkReceiver
     /// <summary>Takes a frame of another node's AMQP part. False if that node must begin a new stream.</summary>
     public bool Receive(ReadOnlyMemory<byte> frame) => _links.Receive(frame);
 
+    /// <summary>Serves a call of RabbitMQ's management API, with the rights of its caller.</summary>
+    public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
+        await ManagementApi.ServeAsync(await OpenGatewayAsync(), request);
+
     /// <summary>Sends the clients to other nodes, and waits a moment for their channels to close.</summary>
     public async Task DrainAsync()
     {
         _isDraining = true;
-        _gateway.Connections.All.ForEach(close => close());
+        _gateway.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
         for (var endMs = _node.MonotonicMs + DrainMsMax; _gateway.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
             await _node.PauseAsync(10);
     }
@@ -110,6 +117,9 @@ public sealed class AmqpNode : ILinkReceiver
                 break;
             case QueueReport report:
                 (_gateway.Addresses.Find(report.Attachment) as Attachment)?.OnMessage(message);
+                break;
+            case NodeSurvey survey:
+                _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _gateway, _owners)));
                 break;
             case DirectReply reply when _gateway.Addresses.Find(reply.Address) is ReplyConsumer consumer:
                 consumer.OnMessage(message);

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using LogCluster.Amqp.Management;
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
@@ -182,6 +183,10 @@ public sealed class BrokerNode(
 
     /// <summary>Returns the permissions of a caller on an HTTP page. Thread-safe.</summary>
     public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
+
+    /// <summary>Serves a call of RabbitMQ's management API, on a broker that has started. Thread-safe.</summary>
+    public Task<ManagementResponse> ManageAmqpAsync(ManagementRequest request) =>
+        _replicas!.Amqp.ManageAsync(request with { Listeners = AmqpAddresses });
 
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;

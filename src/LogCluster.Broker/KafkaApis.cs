@@ -75,7 +75,15 @@ internal sealed class KafkaApis(
         return
         [
             new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController),
-            new DescribeClusterHandler(_metadata, quorum.Raft, _advertised, services.Traffic, clusterId, isController),
+            new DescribeClusterHandler(
+                _metadata,
+                quorum.Raft,
+                _advertised,
+                services.Traffic,
+                replicas.Amqp.ReadAsync,
+                clusterId,
+                isController
+            ),
             new DescribeQuorumHandler(controller),
             .. ControllerApis.ForClients(controller),
             new CreateTopicsHandler(topics),

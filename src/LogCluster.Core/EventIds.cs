@@ -31,6 +31,8 @@ public static class EventIds
     public const int OutputLost = 1023;
     public const int ConsoleStarted = 1025;
     public const int ConsoleFailed = 1026;
+    public const int ManagementStarted = 1027;
+    public const int ManagementFailed = 1028;
     public const int ForeignSettings = 1030;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.

@@ -22,6 +22,13 @@ public static class HttpCaller
     public static PeerAddress PeerOf(HttpContext context) =>
         SocketNetwork.AddressOf(new IPEndPoint(context.Connection.RemoteIpAddress!, context.Connection.RemotePort));
 
+    /// <summary>Asks for a Basic login.</summary>
+    public static void Challenge(HttpResponse response)
+    {
+        response.StatusCode = StatusCodes.Status401Unauthorized;
+        response.Headers.WWWAuthenticate = "Basic realm=\"LogCluster\", charset=\"UTF-8\"";
+    }
+
     /// <summary>Makes this user the caller for the rest of the request. False if the password is wrong.</summary>
     public static async Task<bool> LogInAsync(HttpContext context, string user, string password)
     {
@@ -48,8 +55,7 @@ public static class HttpCaller
             var isAccepted = parts is [var user, var password] && await LogInAsync(context, user, password);
             if (!isAccepted)
             {
-                context.Response.StatusCode = StatusCodes.Status401Unauthorized;
-                context.Response.Headers.WWWAuthenticate = "Basic realm=\"LogCluster\", charset=\"UTF-8\"";
+                Challenge(context.Response);
                 return;
             }
         }

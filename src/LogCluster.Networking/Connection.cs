@@ -73,7 +73,7 @@ public sealed partial class Connection : IDisposable
     public PeerAddress Remote => _channel.Remote;
 
     /// <summary>The peer as its certificate or its last login names it.</summary>
-    public Caller Caller { get; private set; }
+    public Caller Caller { get; internal set; }
 
     /// <summary>Completes, but never fails, when the connection has closed. Requests may still be running.</summary>
     public Task Closed => _closed.Task;

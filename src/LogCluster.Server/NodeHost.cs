@@ -31,6 +31,7 @@ internal static class NodeHost
             PoolThreads.Reserve();
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
+            ManagementPort.AddressOf(config);
             await using var http = HttpSide.Create(config, log);
             var node = new BrokerNode(
                 config,
@@ -85,10 +86,12 @@ internal static class NodeHost
         }
 
         await ended;
+        var management = await ManagementPort.StartAsync(node, config);
         var addresses = string.Join(", ", node.Addresses.Select(listener => $"{listener.Name}://{listener.Address}"));
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (advice is not null)
             Say(advice);
+        await using (management)
         await using (await NodeConsole.StartAsync(node, config))
         {
             if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using LogCluster.AmqpComparison;
+using LogCluster.AmqpComparison.Management;
 using LogCluster.AmqpComparison.Sequences;
 
 const int SequencesAtOnce = 8;
@@ -20,7 +21,10 @@ if (Option("--rabbit") is null && RabbitNode.Executable is null)
     return 0;
 }
 
-await using var rabbit = Option("--rabbit") is null ? new RabbitNode(RabbitNode.Executable!, Ports.Free(1, 2), isFrugal: true) : null;
+var apiPort = Ports.Free();
+await using var rabbit = Option("--rabbit") is null
+    ? new RabbitNode(RabbitNode.Executable!, Ports.Free(1, 2), isFrugal: true, apiPort: apiPort)
+    : null;
 await using var nodes = options.Contains("--ports") || Option("--nodes") == 0 ? null : await AmqpNodes.StartAsync(Option("--nodes") ?? 1);
 if (rabbit is not null)
     await (await rabbit.ConnectAsync()).DisposeAsync();
@@ -36,7 +40,9 @@ foreach (var seed in failed)
         $"seed {seed}:\n{(shrunk.TryGetValue(seed, out var small) ? small.History + small.Difference : results[seed].Difference)}"
     );
 Report.Print([.. results.Values]);
-return failed.Count == 0 ? 0 : 1;
+var apiAgrees =
+    rabbit is null || nodes is null || await ApiComparison.RunAsync(new(rabbit.Port, apiPort), new(nodes.AmqpPorts[0], nodes.ApiPorts[^1]));
+return failed.Count == 0 && apiAgrees ? 0 : 1;
 
 int? Option(string name) => options[name].LastOrDefault()?[0];
 

@@ -17,7 +17,7 @@ public static class Ports
     private static readonly Queue<int> Recent = new();
 
     /// <summary>A port that is not in use.</summary>
-    /// <param name="offsets">For a program that derives more ports from the first one: these are free, too. At most 1,500.</param>
+    /// <param name="offsets">For a program that derives more ports from the first one: these are free, too.</param>
     public static int Free(params IEnumerable<int> offsets)
     {
         lock (Recent)
@@ -26,7 +26,7 @@ public static class Ports
             {
                 var first = Random.Shared.Next(PortMin, PortMax);
                 var ports = offsets.Select(offset => first + offset).Append(first).ToList();
-                if (ports.Exists(Recent.Contains) || !ports.TrueForAll(IsFree))
+                if (ports.Exists(port => port > PortMax || Recent.Contains(port)) || !ports.TrueForAll(IsFree))
                     continue;
                 ports.ForEach(Recent.Enqueue);
                 while (Recent.Count > RecentPortsMax)

@@ -33,6 +33,22 @@ internal sealed class ChannelConsumer(int id, string tag, AmqpQueue queue, Clien
     /// <summary>Its own limit for an acknowledgement; null if that of its queue counts.</summary>
     public long? TimeoutMs { get; } = method.Arguments.Find(TimeoutArgument)?.Integer;
 
+    public SurveyResult.ConsumerFacts Facts =>
+        new()
+        {
+            Tag = tag,
+            Queue = queue.Id,
+            Prefetch = prefetch,
+            NoAck = NoAck,
+            Arguments = Arguments.Bytes,
+            IsExclusive = IsExclusive,
+            IsActive = Standing == ConsumerStanding.Active || !new QueueArguments(queue.Arguments).HasSingleActiveConsumer,
+        };
+
+    /// <summary>Only those with a meaning, since others could be large.</summary>
+    private FieldTable Arguments { get; } =
+        FieldTable.Of(new[] { PriorityArgument, TimeoutArgument }.Select(method.Arguments.Find).OfType<Field>());
+
     private long Priority { get; } = method.Arguments.Find(PriorityArgument)?.Integer ?? 0;
 
     private bool IsExclusive { get; } = method.Exclusive;

@@ -61,6 +61,11 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
     /// <summary>It waits for an owner, a time, or room in the output.</summary>
     public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
 
+    public IEnumerable<ChannelConsumer> All => _byTag.Values;
+
+    /// <summary>That of the next consumer.</summary>
+    public int Prefetch => _prefetch;
+
     private AmqpContext Node => session.Node;
 
     public bool Has(string tag) => _byTag.ContainsKey(tag);

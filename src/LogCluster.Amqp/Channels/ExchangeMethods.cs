@@ -20,6 +20,8 @@ internal readonly struct ExchangeMethods(Session session)
         ("amq.match", "headers"),
     ];
 
+    public static IReadOnlyList<string> Types { get; } = ["direct", "fanout", "topic", "headers", HashIndex.Type, DelayedExchanges.Type];
+
     /// <summary>Creates the exchanges that every virtual host has, for its first connection.</summary>
     public async Task DeclareStandardAsync()
     {
@@ -186,13 +188,12 @@ internal readonly struct ExchangeMethods(Session session)
         };
     }
 
-    private static string? FaultOf(string type, FieldTable arguments) =>
+    public static string? FaultOf(string type, FieldTable arguments) =>
         IBindingIndex.For(type, arguments) switch
         {
             null when type == DelayedExchanges.Type =>
                 $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
-            null =>
-                $"invalid exchange type '{type}'; there are direct, fanout, topic, headers, {HashIndex.Type} and {DelayedExchanges.Type}",
+            null => $"invalid exchange type '{type}'; there are {string.Join(", ", Types)}",
             HashIndex => HashIndex.FaultOf(arguments),
             _ => null,
         };

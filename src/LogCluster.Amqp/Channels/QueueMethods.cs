@@ -6,9 +6,7 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
-using LogCluster.Networking;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
 
 namespace LogCluster.Amqp.Channels;
 

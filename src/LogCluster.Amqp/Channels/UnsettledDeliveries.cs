@@ -1,5 +1,4 @@
 using LogCluster.Amqp.Wire;
-using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Amqp.Channels;

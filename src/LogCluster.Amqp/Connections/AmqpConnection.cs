@@ -12,7 +12,7 @@ namespace LogCluster.Amqp.Connections;
 /// One connection after its handshake: it hands methods to their channels, sends at the end of each turn, keeps the heartbeats, and
 /// cleans up. The methods that begin with Post may be called on any thread; all else runs on the strand of its session.
 /// </summary>
-internal sealed class AmqpConnection : IStrandOwner
+internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
 {
     /// <summary>After its last frame, the node waits so long for the client to close the socket.</summary>
     private const int FarewellMs = 3_000;
@@ -55,12 +55,25 @@ internal sealed class AmqpConnection : IStrandOwner
     {
         var opened = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Node.Metrics?.Connections.Add(1);
-        _session.Gateway.Connections.Add(_session.Id, () => PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
+        _session.Gateway.Connections.Add(_session.Id, this);
         _session.Strand.Post(() => _ = GuardAsync(OpenAsync, then: opened.SetResult));
         return opened.Task;
     }
 
     public void PostClose(AmqpException reason) => _session.Strand.Post(() => Close(reason));
+
+    public Task<SurveyResult.ConnectionFacts?> DescribeAsync()
+    {
+        var facts = new TaskCompletionSource<SurveyResult.ConnectionFacts?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        _session.Strand.Post(() =>
+            facts.SetResult(
+                _session.IsEnding || _session.Connection.Listener == InnerConnection.Listener
+                    ? null
+                    : Describe(_session.Connection, _session.Terms)
+            )
+        );
+        return facts.Task;
+    }
 
     public void PostDisconnected() =>
         _session.Strand.Post(() =>
@@ -120,6 +133,28 @@ internal sealed class AmqpConnection : IStrandOwner
         _session.Connection.Dispose();
         Close(new(ReplyCode.InternalError, "the node has failed; its log says why"));
     }
+
+    private SurveyResult.ConnectionFacts Describe(Connection connection, SessionTerms terms) =>
+        new()
+        {
+            Id = _session.Id,
+            Node = Node.Self.Value,
+            VirtualHost = terms.VirtualHost,
+            User = terms.User,
+            Principal = $"{connection.Caller.Principal}",
+            Host = connection.Local.Host,
+            Port = connection.Local.Port,
+            PeerHost = connection.Remote.Host,
+            PeerPort = connection.Remote.Port,
+            HasTls = Node.Runtime.Authentication.HasTls(connection.Listener),
+            IsBlocked = _isBlocked,
+            ConnectedMs = terms.ConnectedMs,
+            HeartbeatMs = terms.HeartbeatMs,
+            FrameBytesMax = terms.FrameBytesMax,
+            ChannelsMax = terms.ChannelsMax,
+            ClientProperties = terms.ClientProperties.Bytes,
+            Channels = [.. _lines.Values.Select(line => line.Describe()).OfType<SurveyResult.ChannelFacts>()],
+        };
 
     private async Task OpenAsync()
     {

@@ -1,6 +1,7 @@
 using LogCluster.Amqp.Channels;
 using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
+using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Connections;
 
@@ -36,6 +37,20 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
     public long PublishWaitsSinceMs => _open?.Publisher.WaitingSinceMs ?? long.MaxValue;
 
     public FrameWriter Method(MethodId id) => session.Output.Method(number, id);
+
+    /// <summary>Null unless it is open.</summary>
+    public SurveyResult.ChannelFacts? Describe() =>
+        _open is not { } open
+            ? null
+            : new()
+            {
+                Number = number,
+                Confirms = open.Publisher.Confirms,
+                IsTransactional = open.Publisher.IsTransactional,
+                Prefetch = open.Consumers.Prefetch,
+                Unacknowledged = open.Consumers.Unsettled.All.Count(),
+                Consumers = [.. open.Consumers.All.Select(consumer => consumer.Facts)],
+            };
 
     public void Touch() => connection.Touch(this);
 

@@ -15,10 +15,13 @@ namespace LogCluster.Amqp.Connections;
 /// </summary>
 internal sealed class Handshake(Connection connection, AmqpContext node)
 {
+    public const string ClusterName = "LogCluster";
+
     /// <summary>RabbitMQ's default user and password.</summary>
     private const string Guest = "guest";
 
     private const int HeartbeatSeconds = 60;
+    private const int KeptPropertyBytesMax = 2_048;
 
     private static readonly string[] Capabilities =
     [
@@ -39,6 +42,8 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
     private MethodId _expected;
 
     private bool HasCertificate => !connection.NeedsLogin && connection.Caller.Principal != Principal.Anonymous;
+
+    public static string UserOf(Caller caller) => caller.Principal == Principal.Anonymous ? Guest : caller.Principal.Name;
 
     /// <summary>Returns the terms after the last frame, which is not answered yet; null before.</summary>
     public async Task<SessionTerms?> ReadAsync(ReadOnlyMemory<byte> frame)
@@ -70,7 +75,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
 
         var properties = FieldTable.Of(
             Field.Of("capabilities", FieldTable.Of(Capabilities.Select(name => Field.Of(name, true)))),
-            Field.Of("cluster_name", "LogCluster"),
+            Field.Of("cluster_name", ClusterName),
             Field.Of("platform", "LogCluster"),
             Field.Of("product", node.Config.AmqpServerProduct!),
             Field.Of("version", node.Config.AmqpServerVersion!)
@@ -110,6 +115,8 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
                 _terms = _terms with
                 {
                     User = await LogInAsync(start),
+                    ClientProperties = start.Properties.Bytes.Length <= KeptPropertyBytesMax ? start.Properties : default,
+                    ConnectedMs = node.Runtime.WallClockMs,
                     TakesCancels = capabilities.Find("consumer_cancel_notify")?.Flag == true,
                     TakesBlocks = capabilities.Find("connection.blocked")?.Flag == true,
                 };
@@ -160,7 +167,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
         var credentials = CredentialsOf(start);
         var outcome = credentials is var (user, secret) ? await connection.LogInAsync(user, secret) : LoginOutcome.NotRequired;
         if (outcome == LoginOutcome.Admitted || (outcome == LoginOutcome.NotRequired && credentials == (Guest, Guest)))
-            return connection.Caller.Principal == Principal.Anonymous ? Guest : connection.Caller.Principal.Name;
+            return UserOf(connection.Caller);
         if (outcome == LoginOutcome.Withheld)
             throw new IOException(GuessThrottle.Refusal);
         if (outcome == LoginOutcome.NotRequired)

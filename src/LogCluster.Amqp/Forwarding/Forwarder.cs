@@ -10,7 +10,8 @@ using LogCluster.Messaging.Queues;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
-using LogCluster.Replication.InSync;
+using LogCluster.Records;
+using LogCluster.Rules;
 
 namespace LogCluster.Amqp.Forwarding;
 
@@ -177,6 +178,23 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
         return store
             .Read(offsets)
             .Select(one => (one.Offset, one.Message is { } found ? route.Compose(found, _letters[one.Offset].Reason) : one.Message));
+    }
+
+    /// <summary>The headers by which Kafka's tools know a dead letter (KIP-1191). Trace and redrive follow them.</summary>
+    public List<RecordHeader> OriginOf(long offset)
+    {
+        return store is TopicStore source && !queue.IsDelayQueue
+            ?
+            [
+                Header("topic", queue.Record.Topic),
+                Header("partition", $"{source.PartitionIndex}"),
+                Header("offset", $"{offset}"),
+                Header("group", queue.Record.Resource),
+                Header("message", $"{_letters[offset].Reason}"),
+            ]
+            : [];
+
+        static RecordHeader Header(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);
     }
 
     /// <summary>A letter has left a lane.</summary>

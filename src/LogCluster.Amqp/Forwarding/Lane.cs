@@ -168,7 +168,11 @@ internal sealed class Lane(OwnerNotes.StoredLane state, Forwarder forwarder, For
             [
                 new(
                     state.Partition,
-                    messages.ConvertAll(message => MessageRecords.ToRecord(message, target)),
+                    [
+                        .. messages.Zip(state.Offsets, (message, offset) =>
+                            MessageRecords.ToRecord(message, target, forwarder.OriginOf(offset))
+                        ),
+                    ],
                     state.ProducerId,
                     state.Sequence
                 ),

@@ -27,6 +27,8 @@ internal static class MessageKinds
         Kind<DirectReply>(),
         Kind<PolicyRecord>(),
         Kind<QueueRoom>(),
+        Kind<NodeSurvey>(),
+        Kind<SurveyResult>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

@@ -4,6 +4,8 @@ using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Stores;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Owners;
 
@@ -17,6 +19,9 @@ internal sealed class OwnerTable(
 )
 {
     private const int FailurePauseMs = 100;
+    private const int WatchIntervalMs = 1_000;
+
+    private static readonly TimeSpan DescriptionTimeout = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<Uuid, Dictionary<int, QueueOwner>> _byQueue = [];
@@ -50,6 +55,43 @@ internal sealed class OwnerTable(
             for (var partition = queue.PartitionCount(node.Image) - 1; partition >= 0; partition--)
                 Open(queue.Id, partition);
         }
+    }
+
+    /// <summary>Samples the rates and looks for steps of the clock on behalf of all owners, so that they can sleep.</summary>
+    public async Task WatchAsync()
+    {
+        var wallClock = new WallClockWatch(node.Time);
+        for (var round = 0L; !node.IsStopped; round++)
+        {
+            await node.PauseAsync(WatchIntervalMs);
+            if (wallClock.TakeStep())
+                All.ForEach(owner => owner.Wake());
+            if (round % (QueueMeter.SampleIntervalMs / WatchIntervalMs) == 0)
+                All.ForEach(owner => owner.Meter.Sample(node.MonotonicMs));
+        }
+    }
+
+    /// <summary>The figures of these queues, from those owners on this node that respond in time.</summary>
+    public async Task<List<SurveyResult.OwnerFacts>> DescribeAsync(List<Uuid> queues)
+    {
+        var results = new List<TaskCompletionSource<SurveyResult.OwnerFacts?>>();
+        foreach (var queue in queues.Select(topology.FindQueue).OfType<AmqpQueue>())
+        {
+            for (var partition = 0; partition < queue.PartitionCount(node.Image); partition++)
+            {
+                var result = new TaskCompletionSource<SurveyResult.OwnerFacts?>(TaskCreationOptions.RunContinuationsAsynchronously);
+                if (Open(queue.Id, partition)?.TryDescribe(partition, result) == true)
+                    results.Add(result);
+            }
+        }
+
+        using var deadline = node.Time.CreateTimer(
+            _ => results.ForEach(result => result.TrySetResult(null)),
+            null,
+            DescriptionTimeout,
+            Timeout.InfiniteTimeSpan
+        );
+        return [.. (await results.Select(result => result.Task).InOrderAsync()).OfType<SurveyResult.OwnerFacts>()];
     }
 
     public void Stop(Uuid queue)

@@ -1,4 +1,3 @@
-using LogCluster.Amqp.Channels;
 using LogCluster.Amqp.Forwarding;
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Publishing;
@@ -44,6 +43,8 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
     private bool _hasWaitingConsumer;
 
     public int ConsumerCount => _turns.Count;
+
+    public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
 
     /// <summary>The channels whose settlements are not being stored yet.</summary>
     public HashSet<AttachedChannel> Unstored { get; } = [];
@@ -142,6 +143,17 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
         return true;
     }
 
+    public SurveyResult.OwnerFacts Describe(int partition)
+    {
+        var facts = Meter.Describe(node.MonotonicMs);
+        facts.Queue = queue.Id;
+        facts.Partition = partition;
+        facts.Ready = store.CountReady();
+        facts.Unacknowledged = _holders.Count;
+        facts.Consumers = ConsumerCount;
+        return facts;
+    }
+
     public void OnStored(AttachedChannel channel, long serial) => ReportTo(channel).StoredSerial = serial;
 
     /// <inheritdoc cref="ILinkReceiver.OnBreak"/>
@@ -233,6 +245,9 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
             return;
         if (_holders.Remove(offset, out var holder))
             holder.Held.Remove(offset);
+        // A channel repeats an acknowledgement until it is stored, and only the first finds a holder.
+        if (outcome == Settlement.Accepted && holder is not null)
+            Meter.Add(QueueEvent.Ack);
         if (goesBack || holder is null)
             limits.OnHeadChanged();
         _hasWaitingConsumer &= !goesBack;
@@ -261,6 +276,9 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
     private QueueReport Deliver(AttachedChannel channel, int consumer, in StoredMessage message)
     {
         Hold(channel, message.Offset);
+        Meter.Add(QueueEvent.DeliverGet);
+        if (message.IsRedelivered)
+            Meter.Add(QueueEvent.Redeliver);
         var report = ReportTo(channel);
         report.Deliveries.Add(
             new()

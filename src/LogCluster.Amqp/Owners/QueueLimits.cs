@@ -38,6 +38,9 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
 
     public QueueTerms Terms { get; private set; } = queue.Terms;
 
+    /// <summary>The first message will expire, and then go on to another queue.</summary>
+    public bool PassesOn => Terms.DeadLetterExchange is not null && (Terms.MessageTtlMs is not null || _headExpiresAtMs != long.MaxValue);
+
     /// <summary>It has removed messages since the owner last reset this.</summary>
     public bool HasChanges { get; set; }
 

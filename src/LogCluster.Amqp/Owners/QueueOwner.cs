@@ -1,4 +1,3 @@
-using LogCluster.Amqp.Channels;
 using LogCluster.Amqp.Forwarding;
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Runtime;
@@ -49,6 +48,7 @@ internal sealed class QueueOwner
     /// <summary>A channel closes, and must not do so before its dead letters have arrived.</summary>
     private bool _isUrgent;
     private bool _hadConsumers;
+    private bool _wasConsumed;
     private long _storeAtMs = long.MaxValue;
     private long _autoDeleteAtMs = long.MaxValue;
     private long _deletionRetryAtMs = long.MinValue;
@@ -69,6 +69,8 @@ internal sealed class QueueOwner
         _isAutoDelete = partition == 0 && queue.Record.IsAutoDelete;
         _mayExpire = partition == 0;
     }
+
+    public QueueMeter Meter => _core.Meter;
 
     private bool IsOpen => !_isStopped && !_store.IsClosed;
 
@@ -102,6 +104,10 @@ internal sealed class QueueOwner
     public void OnBreak(NodeId peer, bool isGone) => _inbox.TryPost(() => _core.OnBreak(peer, isGone));
 
     public void OnTermsChanged() => _inbox.TryPost((Action)FollowTerms);
+
+    /// <summary>An owner that ends first, or cannot open its store, gives no result.</summary>
+    public bool TryDescribe(int partition, TaskCompletionSource<SurveyResult.OwnerFacts?> result) =>
+        _inbox.TryPost(new Action(() => result.TrySetResult(IsOpen ? _core.Describe(partition) : null)));
 
     public void Stop()
     {
@@ -152,7 +158,7 @@ internal sealed class QueueOwner
             _usedMs = _node.MonotonicMs;
     }
 
-    private void Wake() => _inbox.TryPost(null);
+    public void Wake() => _inbox.TryPost(null);
 
     private IEnumerable<object?> TakeAll()
     {
@@ -318,6 +324,8 @@ internal sealed class QueueOwner
         }
 
         _hadConsumers = _core.ConsumerCount > 0;
+        _wasConsumed |= _hadConsumers;
+        (_store as TopicStore)?.SetUse(isConsumed: _hadConsumers || _queue.IsDelayQueue, isForDelays: !_wasConsumed && _limits.PassesOn);
         // A deletion without a result may still happen, so no consumer may join until it has one.
         while (IsOpen && DeleteAtMs <= _node.MonotonicMs)
         {

@@ -50,7 +50,7 @@ internal static class DeadLetters
             [Field.Of($"{prefix}exchange", message.Exchange), Field.Of($"{prefix}queue", queue), Field.Of($"{prefix}reason", word)];
     }
 
-    /// <summary>The queues that a message has left since a client last rejected it. In one of them it would circle for ever.</summary>
+    /// <summary>The queues that a message has left since a client last rejected it. In one of them it would circle forever.</summary>
     public static List<string?> QueuesOfCircle(AmqpMessage message) =>
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 

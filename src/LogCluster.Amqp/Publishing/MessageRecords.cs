@@ -1,10 +1,10 @@
-using LogCluster.Rules;
 using System.Text;
 using System.Text.Unicode;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Records;
+using LogCluster.Rules;
 
 namespace LogCluster.Amqp.Publishing;
 
@@ -24,11 +24,11 @@ internal static class MessageRecords
         batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
     }
 
-    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue)
+    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, List<RecordHeader> origin)
     {
         var headers = new List<RecordHeader>();
         AddHeaders(message, queue, headers);
-        return new(KeyOf(message).ToMemory(), message.Body, headers);
+        return new(KeyOf(message).ToMemory(), message.Body, [.. headers, .. origin]);
     }
 
     /// <summary>The priority of a record's message, without a copy of its body.</summary>

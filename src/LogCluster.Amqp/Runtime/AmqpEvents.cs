@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Node.Logging;
 using Microsoft.Extensions.Logging;

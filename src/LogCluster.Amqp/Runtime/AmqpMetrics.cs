@@ -32,8 +32,15 @@ public sealed class AmqpMetrics(Meter meter)
         );
 
     public Counter<long> Refused { get; } =
-        meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take.");
+        FromZero(meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take."));
 
     public Counter<long> Delivered { get; } =
         meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages that went to AMQP clients.");
+
+    /// <summary>An alert sees no increase when a series begins at 1.</summary>
+    private static Counter<long> FromZero(Counter<long> counter)
+    {
+        counter.Add(0);
+        return counter;
+    }
 }

@@ -2,7 +2,9 @@ using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Publishing;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
 using LogCluster.Core;
+using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Sessions;
 
@@ -12,8 +14,16 @@ internal sealed record Gateway(AmqpContext Node, TopologyCopy Topology, NodeLink
     /// <summary>The attachments of channels to queues, and the consumers of direct replies.</summary>
     public Registry<ILinkReceiver> Addresses { get; } = new();
 
-    /// <summary>Closes each open connection, because the node stops.</summary>
-    public Registry<Action> Connections { get; } = new();
+    public Registry<IOpenConnection> Connections { get; } = new();
+}
+
+/// <summary>A connection, as other threads see it.</summary>
+internal interface IOpenConnection
+{
+    void PostClose(AmqpException reason);
+
+    /// <summary>Null if it is closing, or belongs to a call of the management API.</summary>
+    Task<SurveyResult.ConnectionFacts?> DescribeAsync();
 }
 
 /// <summary>Things by their ids. It lists them in the same order in each run of the simulator. Thread-safe.</summary>

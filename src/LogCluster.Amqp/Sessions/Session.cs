@@ -132,6 +132,12 @@ internal sealed record SessionTerms
     /// <summary>The name that the property user-id must have.</summary>
     public string User { get; init; } = "";
 
+    /// <summary>How the client describes itself.</summary>
+    public FieldTable ClientProperties { get; init; }
+
+    /// <summary>On the wall clock.</summary>
+    public long ConnectedMs { get; init; }
+
     public int FrameBytesMax { get; init; } = AmqpFraming.FrameBytesMax;
 
     public int ChannelsMax { get; init; } = ChannelsMaxOffered;

@@ -19,6 +19,9 @@ internal sealed class SessionRights(AmqpContext node, Caller caller)
     /// <summary>The client as the owner of a binding; empty without an authorizer.</summary>
     public string AsOwner => $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
 
+    /// <summary>For filters, so a denial is not audited.</summary>
+    public bool Allows(AclOperation operation, Resource resource) => _access.Allows(operation, resource);
+
     /// <summary>A denial is audited. As for topics, the rights to create and to delete may be given for the whole cluster.</summary>
     public bool Check(AclOperation operation, Resource resource) =>
         (operation is AclOperation.Create or AclOperation.Delete && _access.Allows(operation, Resource.Cluster))

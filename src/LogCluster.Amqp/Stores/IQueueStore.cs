@@ -1,5 +1,4 @@
 using LogCluster.Amqp.Wire;
-using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
@@ -17,6 +16,9 @@ internal interface IQueueStore
     /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
     int LeaderEpoch { get; }
 
+    /// <summary>The offset of the next message. From any thread.</summary>
+    long EndOffset { get; }
+
     /// <summary>The notes that were stored last, by this owner or a former one.</summary>
     OwnerNotes ReadNotes();
 
@@ -28,11 +30,11 @@ internal interface IQueueStore
     long CountReady();
 
     /// <summary>
-    /// Counts them exactly, with the bytes of their bodies, and wakes its owner at the next message. Null while it has more to read for that.
+    /// Counts them exactly, with the bytes of their bodies, and wakes its owner at the next message. Null while it has more to read.
     /// </summary>
     (long Count, long Bytes)? Measure();
 
-    /// <summary>Reads messages that are out, as far as the caller goes. Null for one that is lost. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads messages that are out, as far as the caller goes. Null for a lost one. Throws <see cref="IOException"/>.</summary>
     IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
 
     bool IsDone(long offset);

@@ -1,6 +1,5 @@
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Wire;
-using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
@@ -20,6 +19,8 @@ internal sealed class MemoryStore(int priorityMax, AmqpContext node) : IQueueSto
     private long _readyBodyBytes;
 
     public bool IsClosed => false;
+
+    public long EndOffset => _order.EndOffset;
 
     public bool HadOwner => false;
 

@@ -59,7 +59,9 @@ internal sealed class PriorityStore(int priorityMax, AmqpQueue queue, ShareParti
 
     public override Task<bool> StoreAsync(OwnerNotes notes)
     {
-        Share.Purge(belowOffset: _order.Describe(notes));
+        var doneBelow = _order.Describe(notes);
+        Share.DoneByBorrower = Math.Max(0, _order.EndOffset - doneBelow - _order.ReadyCount - _order.OutCount);
+        Share.Purge(doneBelow);
         return base.StoreAsync(notes);
     }
 

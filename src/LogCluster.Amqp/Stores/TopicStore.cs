@@ -29,6 +29,10 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
 
     public int LeaderEpoch { get; } = share.Source.Leadership.Epoch.Value;
 
+    public int PartitionIndex => share.Key.Partition.Partition;
+
+    public long EndOffset => Log.LogEndOffset;
+
     protected AmqpQueue Queue => queue;
 
     protected SharePartition Share => share;
@@ -50,6 +54,9 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
     }
 
     public OwnerNotes ReadNotes() => VersionPrefix.Decode<OwnerNotes>(share.BorrowerNotes) ?? new();
+
+    /// <inheritdoc cref="SharePartition.SetUse"/>
+    public void SetUse(bool isConsumed, bool isForDelays) => share.SetUse((isConsumed, isForDelays));
 
     public abstract long CountReady();
 

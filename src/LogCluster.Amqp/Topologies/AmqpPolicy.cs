@@ -7,7 +7,7 @@ namespace LogCluster.Amqp.Topologies;
 /// <summary>Settings for the queues and exchanges whose names match a pattern. Of several policies only the highest counts.</summary>
 internal sealed class AmqpPolicy(PolicyRecord record)
 {
-    /// <summary>Only an administrator sets a pattern, and RabbitMQ's often look ahead. So this is not the matcher of decision 0017.</summary>
+    /// <summary>Only administrators set patterns, and RabbitMQ's often look ahead. So this is not the matcher of decision 0017.</summary>
     private readonly Regex _pattern = new(record.Pattern, RegexOptions.CultureInvariant, TimeSpan.FromSeconds(2));
 
     public PolicyRecord Record => record;

@@ -5,7 +5,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
-using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Topologies;
 

@@ -1,5 +1,4 @@
 using LogCluster.Amqp.Wire;
-using LogCluster.Node.Records;
 
 namespace LogCluster.Amqp.Topologies;
 

@@ -32,6 +32,8 @@ internal sealed class Topology
 
     public long MemoryBytes { get; private set; }
 
+    public IEnumerable<AmqpExchange> Exchanges => _exchanges.Values;
+
     /// <summary>In every phase.</summary>
     public IEnumerable<AmqpQueue> Queues => _queues.Values;
 

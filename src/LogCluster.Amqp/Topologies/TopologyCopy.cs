@@ -68,6 +68,16 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
         }
     }
 
+    /// <summary>The exchanges and queues of clients.</summary>
+    public List<Destination> Destinations
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _state.Exchanges, .. Queues.Where(queue => !queue.IsDelayQueue)];
+        }
+    }
+
     private TopicImage? Topic => node.Image.FindTopic(InternalTopic.AmqpTopology.Name);
 
     public AmqpExchange? FindExchange(string virtualHost, string name)
@@ -93,6 +103,25 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     {
         lock (_lock)
             return IfReady(_state.Find(queue))?.Terms;
+    }
+
+    /// <summary>The topic with the pending messages of an exchange; null unless it delays.</summary>
+    public string? DelayTopicOf(AmqpExchange exchange)
+    {
+        lock (_lock)
+            return exchange.DelayQueue is { } name ? _state.FindQueue(exchange.VirtualHost, name)?.Record.DelayTopic : null;
+    }
+
+    public List<(Destination Source, BindingRecord Record)> BindingsTo(Destination target)
+    {
+        lock (_lock)
+            return
+            [
+                .. from binding in _state.BindingsTo[target.Id]
+                let source = _state.Find(binding.Record.Source)
+                where source is not null
+                select (source, binding.Record),
+            ];
     }
 
     public AmqpBinding? FindBinding(BindingRecord like)

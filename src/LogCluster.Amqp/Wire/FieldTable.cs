@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
 using LogCluster.Core.Wire;
-using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Wire;
 

@@ -1,6 +1,8 @@
 using LogCluster.Amqp;
+using LogCluster.Amqp.Management;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -36,10 +38,18 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
     }
 
     /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
-    public ISessionProtocol Serve()
+    public ISessionProtocol Serve() => Require().Protocol;
+
+    /// <inheritdoc cref="AmqpNode.ManageAsync"/>
+    public Task<ManagementResponse> ManageAsync(ManagementRequest request) => Require().ManageAsync(request);
+
+    /// <summary>The same for a client of Kafka's protocol, which only reads. It starts no AMQP in a cluster without it.</summary>
+    public async Task<(int Status, ReadOnlyMemory<byte> Json)> ReadAsync(Caller caller, string path)
     {
-        lock (_lock)
-            return (_built ??= Build()).Protocol;
+        if (_built is not { } amqp || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+            return default;
+        var response = await amqp.ManageAsync(new(caller, "GET", path));
+        return (response.Status, response.Body);
     }
 
     /// <inheritdoc cref="AmqpNode.Receive"/>
@@ -70,6 +80,12 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
         lock (_lock)
             _createContext = null;
         _routers.ForEach(router => router.Dispose());
+    }
+
+    private AmqpNode Require()
+    {
+        lock (_lock)
+            return _built ??= Build();
     }
 
     private void BuildIfUsed()

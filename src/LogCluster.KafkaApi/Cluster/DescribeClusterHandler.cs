@@ -12,11 +12,13 @@ namespace LogCluster.KafkaApi.Cluster;
 /// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
 /// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
+/// <param name="readAmqp">Serves a GET of the management API of AMQP.</param>
 public sealed class DescribeClusterHandler(
     MetadataCache metadata,
     RaftDriver raft,
     AdvertisedListeners advertised,
     TrafficHistory traffic,
+    Func<Caller, string, Task<(int Status, ReadOnlyMemory<byte> Json)>> readAmqp,
     string clusterId,
     bool isController
 ) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
@@ -34,10 +36,10 @@ public sealed class DescribeClusterHandler(
             )
             : Allowed;
 
-    protected override ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context)
+    protected override async ValueTask<DescribeClusterResponse?> HandleAsync(DescribeClusterRequest request, RequestContext context)
     {
         if (request.EndpointType != OwnEndpointType)
-            return new(Reject(request.EndpointType, context.Version));
+            return Reject(request.EndpointType, context.Version);
         var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = clusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
@@ -47,7 +49,9 @@ public sealed class DescribeClusterHandler(
             AddControllers(response, context);
         else
             AddBrokers(response, request.IncludeFencedBrokers, context);
-        return new(response);
+        if (request.AmqpPath.Length > 0)
+            (response.AmqpStatus, response.AmqpJson) = await readAmqp(context.Caller, request.AmqpPath);
+        return response;
     }
 
     private void AddBrokers(DescribeClusterResponse response, bool withFenced, RequestContext context)

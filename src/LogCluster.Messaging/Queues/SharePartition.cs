@@ -87,7 +87,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
     private long _loopDueMs;
 
-    /// <summary>True until the first write, which stores the start offset and the counts of this leader.</summary>
+    /// <summary>True until the first write, which stores the start offset and the counts of this leader, and for a new use.</summary>
     private bool _mustWrite = true;
 
     /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
@@ -95,6 +95,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     /// <summary>When it rests, unless a member gets records before.</summary>
     private long _restAtMs;
+    private (bool IsConsumed, bool IsForDelays) _use;
 
     public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
 
@@ -135,6 +136,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
 
     /// <summary>The state that the borrower of records keeps with that of the queue.</summary>
     public ReadOnlyMemory<byte> BorrowerNotes { get; private set; }
+
+    /// <summary>The records that the borrower is done with, but has only in its notes. They do not count as lag.</summary>
+    public long DoneByBorrower { get; set; }
 
     private bool HasNewNotes =>
         InFlight != _written.Notes?.InFlight || !BorrowerNotes.Span.SequenceEqual((_written.Notes?.OfBorrower ?? default).Span);
@@ -261,6 +265,13 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>They are stored no earlier than the changes so far.</summary>
     public void SetBorrowerNotes(ReadOnlyMemory<byte> notes) => Change(_ => BorrowerNotes = notes);
 
+    /// <summary>Stores how the borrower is used, from which the group gets its verdict. One call at a time.</summary>
+    public void SetUse((bool IsConsumed, bool IsForDelays) use)
+    {
+        if (use != _use)
+            Change(_ => (_use, _mustWrite) = (use, true));
+    }
+
     public void Undo(Acquisition acquisition) => Change(window => window.Undo(acquisition));
 
     /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
@@ -308,7 +319,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public QueueFigures? Measure() =>
         Use(window =>
         {
-            var open = Math.Max(0, partition.HighWatermark.Current - window.StartOffset - window.DoneCount);
+            var open = Math.Max(0, partition.HighWatermark.Current - window.StartOffset - window.DoneCount - DoneByBorrower);
             var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs
                 ? Math.Max(0, services.Runtime.WallClockMs - writtenMs)
                 : 0;
@@ -416,7 +427,12 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
         Invariant.Check(window.StartOffset >= _written.StartOffset);
         var locks = window.ListLocks();
-        _written = new(_written.StateEpoch, _epoch.Value, window.StartOffset, (int)Math.Min(window.DoneCount, int.MaxValue))
+        _written = new(
+            _written.StateEpoch,
+            _epoch.Value,
+            window.StartOffset,
+            (int)Math.Min(window.DoneCount + DoneByBorrower, int.MaxValue)
+        )
         {
             Ranges = window.TakeChanges(),
             Notes = new()
@@ -427,6 +443,8 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
                 Dead = window.DeadCount,
                 InFlight = InFlight,
                 OfBorrower = BorrowerNotes,
+                IsConsumed = _use.IsConsumed,
+                IsForDelays = _use.IsForDelays,
                 WaitReason = waitReason,
                 ListsLocks = locks is not null,
                 Locks = locks ?? [],

@@ -111,6 +111,8 @@ public sealed class NodeAuthentication
         return false;
     }
 
+    public bool HasTls(string listener) => _listeners[listener]?.Tls is not null;
+
     /// <summary>Whether the listener asks for neither a login nor a certificate.</summary>
     public bool AdmitsStrangers(string listener) => _listeners[listener] is not { AdmitsStrangers: false };
 

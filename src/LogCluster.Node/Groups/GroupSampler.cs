@@ -148,11 +148,15 @@ public sealed class GroupSampler(
                 MemberSample.ClientOf(member.Client.ClientId, member.Client.Host),
                 member.Partitions
             ));
+            if (Partitions.FindAll(id => States?[id].Notes is { IsConsumed: true }) is [_, ..] consumed)
+                members = members.Append(new("amqp", "the consumers of the AMQP queue", consumed));
             return new(Id, wallClockMs, [.. members], Partitions.ConvertAll(SampleOf))
             {
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
                 IsHeld = Summary.IsHoldEffective,
-                ExpectedDelayMs = Summary.ExpectedDelayMs,
+                ExpectedDelayMs = Partitions.Exists(id => States?[id].Notes is { IsForDelays: true })
+                    ? long.MaxValue
+                    : Summary.ExpectedDelayMs,
             };
 
             PartitionSample SampleOf(TopicPartition id)

@@ -1,29 +1,43 @@
 using System.Net.Sockets;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Server.Http;
 
 namespace LogCluster.Server.Development;
 
-/// <summary>Gives the nodes of <c>logcluster dev</c> an AMQP listener, unless the user has other plans or its port is taken.</summary>
+/// <summary>Gives <c>logcluster dev</c> AMQP and its management API, unless the user has other plans or a port is taken.</summary>
 internal static class DevAmqp
 {
     public static DevLayout AddTo(DevLayout layout, NodeConfig config, TextWriter warnings)
     {
         if (config.IsGiven(DevLayout.AmqpKey))
-            return layout with { AmqpListener = config.Text(DevLayout.AmqpKey) };
-        if (!config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal)))
-            return layout;
-        var served = layout.Ids.Where(id => IsFree(layout.AmqpPortOf(id))).ToList();
-        foreach (var id in layout.Ids.Except(served))
+            layout = layout with { AmqpListener = config.Text(DevLayout.AmqpKey) };
+        else if (config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal)))
+            layout = layout with { AmqpIds = WithFreePort(layout.Ids, layout.AmqpPortOf, "AMQP clients", warnings) };
+        return config.IsGiven(ManagementPort.ListenerKey)
+            ? layout with
+            {
+                ManagementListener = config.AmqpManagementListener,
+            }
+            : layout with
+            {
+                ManagementIds = WithFreePort(layout.AmqpIds, layout.ManagementPortOf, "management API", warnings),
+            };
+    }
+
+    private static List<int> WithFreePort(IEnumerable<int> ids, Func<int, int> portOf, string service, TextWriter warnings)
+    {
+        var byIsFree = ids.ToLookup(id => IsFree(portOf(id)));
+        foreach (var id in byIsFree[false])
             warnings.WriteLine(
-                $"Warning: node {id} serves no AMQP clients, because port {layout.AmqpPortOf(id)} is not available. --port moves all ports."
+                $"Warning: node {id} serves no {service}, because port {portOf(id)} is not available. --port moves all ports."
             );
-        return layout with { AmqpIds = served };
+        return [.. byIsFree[true]];
     }
 
     private static bool IsFree(int port)
     {
-        if (port <= 0)
+        if (port is <= 0 or > ushort.MaxValue)
             return false;
         try
         {

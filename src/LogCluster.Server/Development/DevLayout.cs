@@ -1,3 +1,5 @@
+using LogCluster.Server.Http;
+
 namespace LogCluster.Server.Development;
 
 /// <summary>The ports and directories of the nodes of <c>logcluster dev</c>. Their ids start at 1, and all listen on loopback.</summary>
@@ -10,6 +12,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public const int ControllerPortOffset = 100;
     public const int ConsolePortOffset = 200;
     public const int AmqpPortOffset = 5672 - 9092;
+    public const int ManagementPortOffset = 15672 - 9092;
     public const string AmqpKey = "amqp.listeners";
     public const int PortMax = ushort.MaxValue - ConsolePortOffset - NodeCountMax;
 
@@ -19,7 +22,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string Advice =>
         $"""
-            {ConsoleAdvice}{AmqpAdvice}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
+            {Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
               echo 'hello, world' | kcat -b localhost:{Port} -P -t greetings
               kcat -b localhost:{Port} -C -t greetings -o beginning -e
             """;
@@ -28,13 +31,30 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public string? HttpListener { get; init; }
 
     /// <summary>The settings that override the user's, because nodes cannot share them.</summary>
-    public string[] OverridesOf(int id) => [.. Moved("logcluster.http.listener", HttpListener, id), .. Moved(AmqpKey, AmqpListener, id)];
+    public string[] OverridesOf(int id) =>
+        [
+            .. Moved("logcluster.http.listener", HttpListener, id),
+            .. Moved(AmqpKey, AmqpListener, id),
+            .. Moved(ManagementPort.ListenerKey, ManagementListener, id),
+        ];
 
     /// <summary><c>amqp.listeners</c> as the user gave it. It moves like <see cref="HttpListener"/>.</summary>
     public string? AmqpListener { get; init; }
 
     /// <summary>The nodes that have the usual AMQP listener.</summary>
     public IReadOnlyList<int> AmqpIds { get; init; } = [];
+
+    /// <summary>The same two for the management API.</summary>
+    public string? ManagementListener { get; init; }
+
+    public IReadOnlyList<int> ManagementIds { get; init; } = [];
+
+    private string Addresses => ConsoleAdvice + AmqpAdvice + ManagementAdvice;
+
+    private string ManagementAdvice =>
+        ManagementIds is [var first, ..]
+            ? $"RabbitMQ's management API is at http://localhost:{ManagementPortOf(first)}/api/overview\n"
+            : "";
 
     private string AmqpAdvice =>
         AmqpIds is [var first, ..] ? $"RabbitMQ's clients connect to amqp://guest:guest@localhost:{AmqpPortOf(first)}\n" : "";
@@ -52,13 +72,15 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public int AmqpPortOf(int id) => Port + AmqpPortOffset + id - 1;
 
+    public int ManagementPortOf(int id) => Port + ManagementPortOffset + id - 1;
+
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
 
     /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)
-            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. AmqpOf(id)];
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. AmqpOf(id), .. ManagementOf(id)];
         var replicas = Math.Min(NodeCount, 3);
         return
         [
@@ -66,6 +88,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
             $"log.dirs={DataOf(id)}",
             ConsoleOf(id),
             .. AmqpOf(id),
+            .. ManagementOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
@@ -90,6 +113,9 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     private string ConsoleOf(int id) => $"logcluster.console.listener=127.0.0.1:{Port + ConsolePortOffset + id - 1}";
 
     private string[] AmqpOf(int id) => AmqpIds.Contains(id) ? [$"{AmqpKey}=PLAINTEXT://127.0.0.1:{AmqpPortOf(id)}"] : [];
+
+    private string[] ManagementOf(int id) =>
+        ManagementIds.Contains(id) ? [$"{ManagementPort.ListenerKey}=127.0.0.1:{ManagementPortOf(id)}"] : [];
 
     private static string[] Moved(string key, string? listener, int id) =>
         listener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(listener.AsSpan(colon + 1), out var port) && port > 0

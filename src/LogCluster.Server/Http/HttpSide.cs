@@ -41,6 +41,7 @@ internal sealed class HttpSide : IAsyncDisposable
     public static void Check(NodeConfig config)
     {
         _ = NodeConsole.AddressOf(config);
+        _ = ManagementPort.AddressOf(config);
         if (IsSet(config.OtlpEndpoint))
             OtlpExporter.Check(config);
         if (IsSet(config.HttpListener))

@@ -17,10 +17,17 @@ public sealed class RabbitNode : IAsyncDisposable
     /// <param name="port">The port of AMQP, for guest/guest. The node also takes the next two.</param>
     /// <param name="isFrugal">True for one scheduler that never spins, where the speed of RabbitMQ does not matter.</param>
     /// <param name="first">A running node, whose cluster it joins.</param>
-    public RabbitNode(string executable, int port, bool isFrugal = false, RabbitNode? first = null)
+    /// <param name="apiPort">The port of the management API of a lone node; null for none.</param>
+    public RabbitNode(string executable, int port, bool isFrugal = false, RabbitNode? first = null, int? apiPort = null)
     {
         _schedulerOptions = isFrugal ? " +S 1 +sbwt none +sbwtdcpu none +sbwtdio none" : "";
         Port = port;
+        if (apiPort is not null)
+        {
+            File.WriteAllText($"{_directory}/plugins", "[rabbitmq_management].");
+            File.WriteAllText($"{_directory}/rabbitmq.conf", $"management.tcp.ip=127.0.0.1\nmanagement.tcp.port={apiPort}\n");
+        }
+
         _first = first ?? this;
         if (first is null)
             _mapper = Start("epmd");

@@ -7,9 +7,12 @@ public sealed class AmqpFixture : IAsyncLifetime
 
     public string Uri => _nodes!.UriOf(1);
 
+    public int ApiPort => _nodes!.ApiPorts[0];
+
     public string Bootstrap => _nodes!.Brokers.Bootstrap;
 
-    public async Task InitializeAsync() => _nodes = await AmqpNodes.StartAsync(1, "amqp.virtual.hosts=/,shop");
+    public async Task InitializeAsync() =>
+        _nodes = await AmqpNodes.StartAsync(1, "amqp.virtual.hosts=/,shop", "logcluster.diagnosis.window.ms=2000");
 
     public async Task DisposeAsync() => await _nodes!.DisposeAsync();
 }

@@ -104,7 +104,8 @@ public sealed class AmqpNodeTests
     public async Task The_development_node_lets_guest_in_on_a_port_that_moves_with_that_of_Kafka()
     {
         const int AmqpOffset = 5672 - 9092;
-        var (port, directory) = (Ports.Free(AmqpOffset, 100, 200), Directory.CreateTempSubdirectory("logcluster-dev-"));
+        const int ApiOffset = 15672 - 9092;
+        var (port, directory) = (Ports.Free(AmqpOffset, ApiOffset, 100, 200), Directory.CreateTempSubdirectory("logcluster-dev-"));
         try
         {
             using var node = new NodeProcess([Executables.Server, "dev", $"--port={port}", $"--dir={directory.FullName}"]);
@@ -113,6 +114,8 @@ public sealed class AmqpNodeTests
             await client.DeclareAsync("greetings");
             await client.PublishAsync("greetings", "hello");
             Assert.Equal(["hello"], StockClient.Values($"127.0.0.1:{port}", "greetings", 1));
+            using var api = new ApiClient(port + ApiOffset);
+            await api.UntilAsync("greetings 1", "queues", "name", "messages");
         }
         finally
         {

@@ -18,7 +18,19 @@ public sealed class ReferencePageTests
     /// <summary>An instrument does not declare its labels, so these are the labels of those that an idle node does not measure.</summary>
     private static readonly (string Labels, string[] Instruments)[] UnseenLabels =
     [
-        ("", ["amqp.connections", "amqp.blocked.connections", "amqp.published", "amqp.unroutable", "amqp.refused", "amqp.delivered"]),
+        (
+            "",
+            [
+                "amqp.connections",
+                "amqp.blocked.connections",
+                "amqp.published",
+                "amqp.unroutable",
+                "amqp.refused",
+                "amqp.delivered",
+                "amqp.forwarded",
+                "amqp.dropped",
+            ]
+        ),
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),

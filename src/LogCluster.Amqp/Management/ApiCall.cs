@@ -1,0 +1,104 @@
+using System.Collections.Specialized;
+using System.Web;
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>
+/// One call of the API: its input, and the part of the topology that its caller may see. A null virtual host stands for all.
+/// </summary>
+internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
+{
+    private const int PatienceMs = 30_000;
+    private const int RetryPauseMs = 20;
+
+    private readonly NameValueCollection _query = HttpUtility.ParseQueryString(request.Target.Split('?', 2) is [_, var query] ? query : "");
+
+    public ManagementRequest Request => request;
+
+    public AmqpContext Node => gateway.Node;
+
+    public TopologyCopy Topology => gateway.Topology;
+
+    public ClusterSurvey Survey => new(gateway);
+
+    public SessionRights Rights { get; } = new(gateway.Node, request.Caller);
+
+    public JsonInput Body { get; } = JsonInput.Parse(request.Body);
+
+    public string[] Path { get; } =
+    [.. request.Target.Split('?')[0].TrimEnd('/').Split('/').Select(Uri.UnescapeDataString).Select(JsonInput.Short)];
+
+    public static string NameOf(NodeId node) => $"logcluster@{node}";
+
+    public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
+
+    public bool Sees(Destination entry) => Rights.Allows(AclOperation.Describe, entry.Guarded);
+
+    public void RequireOnCluster(string subject, AclOperation operation) => Rights.Require(subject, operation, Resource.Cluster);
+
+    public bool HasHost(string host) => Node.Config.AmqpVirtualHosts.Contains(host, StringComparer.Ordinal);
+
+    public string Existing(string host) => HasHost(host) ? host : throw new AmqpException(ReplyCode.NotFound, "vhost_not_found");
+
+    public HashSet<string> Scope(string? host) => host is null ? [.. Node.Config.AmqpVirtualHosts] : [Existing(host)];
+
+    /// <summary>A tenant learns only the names of the virtual hosts in which it sees something.</summary>
+    public List<string> Hosts(string? host) =>
+        host is not null ? [Existing(host)]
+        : Rights.Allows(AclOperation.Describe, Resource.Cluster) ? [.. Node.Config.AmqpVirtualHosts.Order(StringComparer.Ordinal)]
+        : [.. Visible<Destination>(host: null).Select(entry => entry.VirtualHost).Distinct(StringComparer.Ordinal)];
+
+    public List<T> All<T>(string? host)
+        where T : Destination
+    {
+        var hosts = Scope(host);
+        return
+        [
+            .. Topology
+                .Destinations.OfType<T>()
+                .Where(entry => hosts.Contains(entry.VirtualHost))
+                .OrderBy(entry => entry.VirtualHost, StringComparer.Ordinal)
+                .ThenBy(entry => entry.Name, StringComparer.Ordinal),
+        ];
+    }
+
+    public List<T> Visible<T>(string? host)
+        where T : Destination => All<T>(host).FindAll(Sees);
+
+    /// <summary>Null also if the caller may not see it.</summary>
+    public Destination? Find(string host, string name, bool isQueue) =>
+        (isQueue ? Topology.FindQueue(host, name) : (Destination?)Topology.FindExchange(host, name)) is { } entry
+        && HasHost(host)
+        && Sees(entry)
+            ? entry
+            : null;
+
+    /// <inheritdoc cref="InnerChannel.UseAsync"/>
+    public Task OnChannelAsync(string host, Func<InnerChannel, Task> work) => InnerChannel.UseAsync(gateway, request.Caller, host, work);
+
+    /// <summary>For the changes that AMQP has no method for. The caller checks the rights.</summary>
+    public Task ChangeAsync(IMessage change) =>
+        UntilAsync(async () =>
+        {
+            var result = await Topology.TryChangeAsync(change);
+            result?.ThrowIfRefused();
+            return result is not null;
+        });
+
+    public async Task UntilAsync(Func<Task<bool>> attempt)
+    {
+        for (var endMs = Node.MonotonicMs + PatienceMs; !await attempt(); await Node.PauseAsync(RetryPauseMs))
+        {
+            if (Node.IsStopped || Node.MonotonicMs >= endMs)
+                throw new IOException("The node has waited too long for other nodes.");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+using System.IO.Hashing;
+using System.Text;
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Bindings. A caller sees those whose two ends it sees.</summary>
+internal sealed class BindingCalls(ApiCall call)
+{
+    /// <summary>With the binding that each queue has to the default exchange.</summary>
+    public List<BindingRow> Visible(string? host) => RowsTo(call.Visible<Destination>(host));
+
+    public List<BindingRow> RowsTo(IEnumerable<Destination> targets) =>
+        [.. targets.SelectMany(RowsTo).OrderBy(row => (row.Host, row.Source, row.Key, row.Target))];
+
+    public ManagementResponse ListFrom(string host, string source) =>
+        source.Length > 0 && call.Find(host, source, isQueue: false) is null
+            ? ManagementResponse.Missing
+            : call.Many(Visible(host).Where(row => row.Source == source), row => row.ToJson());
+
+    public ManagementResponse ListTo(string host, string name, bool isQueue) =>
+        call.Find(host, name, isQueue) is { } target ? call.Many(RowsTo([target]), row => row.ToJson()) : ManagementResponse.Missing;
+
+    public List<BindingRow> Between(BindingRow ends) =>
+        call.Find(ends.Host, ends.Target, ends.IsToQueue) is { } target ? RowsTo([target]).FindAll(row => row.Source == ends.Source) : [];
+
+    /// <summary>Some tools do not escape the key a second time in a path.</summary>
+    public BindingRow? Find(BindingRow ends, string propertiesKey)
+    {
+        var rows = Between(ends);
+        return rows.Find(row => row.PropertiesKey == propertiesKey)
+            ?? rows.Find(row => Uri.UnescapeDataString(row.PropertiesKey) == propertiesKey);
+    }
+
+    public async Task<ManagementResponse> AddAsync(BindingRow ends)
+    {
+        var binding = ends.With(call.Body);
+        await call.OnChannelAsync(binding.Host, channel => channel.BindAsync(binding));
+        return new(201) { Location = $"{Uri.EscapeDataString(binding.Target)}/{Uri.EscapeDataString(binding.PropertiesKey)}" };
+    }
+
+    public async Task<ManagementResponse> DeleteAsync(BindingRow ends, string propertiesKey)
+    {
+        if (Find(ends, propertiesKey) is not { } binding)
+            return ManagementResponse.Missing;
+        await call.OnChannelAsync(binding.Host, channel => channel.UnbindAsync(binding));
+        return ManagementResponse.Done;
+    }
+
+    private IEnumerable<BindingRow> RowsTo(Destination target)
+    {
+        var ends = new BindingRow(target.VirtualHost, Source: "", target.Name, IsToQueue: target is AmqpQueue);
+        if (ends.IsToQueue)
+            yield return ends with
+            {
+                Key = target.Name,
+            };
+        foreach (var (source, record) in call.Topology.BindingsTo(target).Where(binding => call.Sees(binding.Source)))
+            yield return ends with
+            {
+                Source = source.Name,
+                Key = record.Key,
+                Arguments = new(record.Arguments),
+            };
+    }
+}
+
+/// <summary>A binding by the names of its ends.</summary>
+internal sealed record BindingRow(
+    string Host,
+    string Source,
+    string Target,
+    bool IsToQueue,
+    string Key = "",
+    FieldTable Arguments = default
+)
+{
+    /// <summary>Tells apart the bindings with the same ends: the escaped key, and behind a tilde a hash of the arguments.</summary>
+    public string PropertiesKey
+    {
+        get
+        {
+            var key = Uri.EscapeDataString(Key).Replace("~", "%7E", StringComparison.Ordinal).Replace("%20", "+", StringComparison.Ordinal);
+            return !Arguments.Bytes.IsEmpty ? $"{key}~{XxHash64.HashToUInt64(Encoding.UTF8.GetBytes(Arguments.Identity)):x16}"
+                : key.Length > 0 ? key
+                : "~";
+        }
+    }
+
+    public JsonObject Definition =>
+        new()
+        {
+            ["source"] = Source,
+            ["vhost"] = Host,
+            ["destination"] = Target,
+            ["destination_type"] = IsToQueue ? "queue" : "exchange",
+            ["routing_key"] = Key,
+            ["arguments"] = Arguments.ToJson(),
+        };
+
+    public BindingRow With(JsonInput json) => this with { Key = json.Name("routing_key", ""), Arguments = json.Table("arguments") };
+
+    public JsonObject ToJson()
+    {
+        var row = Definition;
+        row["properties_key"] = PropertiesKey;
+        return row;
+    }
+}

@@ -1,0 +1,103 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Connections;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>The calls about the cluster as a whole. Totals count only the objects that the caller sees.</summary>
+internal sealed class ClusterCalls(ApiCall call)
+{
+    public const string IdParameter = "internal_cluster_id";
+
+    /// <summary>Those of RabbitMQ's feature flags whose features exist here.</summary>
+    private static readonly string[] Features = ["implicit_default_bindings", "quorum_queue"];
+
+    public JsonObject Id =>
+        new() { ["name"] = IdParameter, ["value"] = $"{call.Node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Id}" };
+
+    public JsonObject User =>
+        new()
+        {
+            ["name"] = Handshake.UserOf(call.Request.Caller),
+            ["tags"] = new JsonArray(
+                call.Rights.Allows(AclOperation.Alter, Resource.Cluster) ? "administrator"
+                : call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? "monitoring"
+                : "management"
+            ),
+        };
+
+    public JsonObject Versions =>
+        new()
+        {
+            ["rabbit_version"] = call.Node.Config.AmqpServerVersion,
+            ["rabbitmq_version"] = call.Node.Config.AmqpServerVersion,
+            ["product_name"] = call.Node.Config.AmqpServerProduct,
+            ["product_version"] = call.Node.Config.AmqpServerVersion,
+        };
+
+    public async Task<JsonObject> OverviewAsync()
+    {
+        var node = call.Node;
+        var queues = call.Visible<AmqpQueue>(host: null);
+        var owners = await call.Survey.OwnersAsync(queues);
+        var connections = await new ConnectionCalls(call).VisibleAsync(host: null);
+        var totals = new QueueTotals([.. owners.SelectMany(ofQueue => ofQueue)]);
+        var row = Versions;
+        row["management_version"] = node.Config.AmqpServerVersion;
+        row["cluster_name"] = Handshake.ClusterName;
+        row["node"] = ApiCall.NameOf(node.Self);
+        row["rates_mode"] = "basic";
+        row["disable_stats"] = false;
+        row["default_queue_type"] = default(QueueArguments).Type;
+        row["message_stats"] = totals.Stats;
+        row["queue_totals"] = totals.AddCounts([]);
+        row["object_totals"] = new JsonObject
+        {
+            ["connections"] = connections.Count,
+            ["channels"] = connections.Sum(connection => connection.Channels.Count),
+            ["consumers"] = totals.Consumers,
+            ["exchanges"] = (await new ExchangeCalls(call).ListAsync(host: null)).Count,
+            ["queues"] = queues.Count,
+        };
+        row["exchange_types"] = ExchangeMethods
+            .Types.Select(type => new JsonObject
+            {
+                ["name"] = type,
+                ["description"] = type,
+                ["enabled"] = true,
+            })
+            .ToJson();
+        row["listeners"] = call
+            .Request.Listeners.Select(listener => new JsonObject
+            {
+                ["node"] = ApiCall.NameOf(node.Self),
+                ["protocol"] = node.Runtime.Authentication.HasTls(listener.Name) ? "amqp/ssl" : "amqp",
+                ["ip_address"] = listener.Address.Host,
+                ["port"] = listener.Address.Port,
+            })
+            .ToJson();
+
+        // Clients insist on these.
+        row["erlang_version"] = "";
+        row["contexts"] = new JsonArray();
+        return row;
+    }
+
+    public ManagementResponse ListNodes() => call.Many(call.Node.Image.Brokers.Values, broker => new()
+            {
+                ["name"] = ApiCall.NameOf(broker.Id),
+                ["type"] = "disc",
+                ["running"] = !broker.IsFenced,
+            });
+
+    public ManagementResponse ListFeatures() => call.Many(Features, name => new()
+            {
+                ["name"] = name,
+                ["state"] = "enabled",
+                ["stability"] = "required",
+                ["provided_by"] = "rabbit",
+            });
+}

@@ -1,0 +1,55 @@
+using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Asks all live brokers about their queues and connections. One that does not respond is left out.</summary>
+internal readonly struct ClusterSurvey(Gateway gateway)
+{
+    /// <summary>Responds for this node.</summary>
+    public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, Gateway gateway, OwnerTable owners)
+    {
+        foreach (var id in survey.Closes)
+            gateway.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, survey.Reason));
+        var connections = survey.WantsConnections ? await gateway.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync() : [];
+        return new()
+        {
+            MetadataOffset = gateway.Node.Image.NextOffset,
+            Owners = await owners.DescribeAsync(survey.Queues),
+            Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
+        };
+    }
+
+    public async Task<ILookup<Uuid, SurveyResult.OwnerFacts>> OwnersAsync(List<AmqpQueue> queues) =>
+        (await AskAsync(new() { Queues = queues.ConvertAll(queue => queue.Id) }))
+            .SelectMany(result => result?.Owners ?? [])
+            .ToLookup(owner => owner.Queue);
+
+    public async Task<List<SurveyResult.ConnectionFacts>> ConnectionsAsync(string? host) =>
+        [
+            .. (await AskAsync(new() { WantsConnections = true }))
+                .SelectMany(result => result?.Connections ?? [])
+                .Where(connection => host is null || connection.VirtualHost == host),
+        ];
+
+    /// <summary>False if a broker has not responded.</summary>
+    public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>
+        !(await AskAsync(new() { Closes = connections.ConvertAll(connection => connection.Id), Reason = reason })).Contains(null);
+
+    public async Task<bool> AllHaveMetadataAsync(long offset) =>
+        (await AskAsync(new())).TrueForAll(result => result?.MetadataOffset >= offset);
+
+    private Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
+    {
+        var links = gateway.Links;
+        return gateway
+            .Node.Image.Brokers.Keys.Where(gateway.Node.IsLive)
+            .Select(broker => links.CallAsync<SurveyResult>(broker, survey))
+            .InOrderAsync();
+    }
+}

@@ -1,0 +1,137 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>The connections of all nodes, with their channels and consumers. Those of other users need a right on the cluster.</summary>
+internal sealed class ConnectionCalls(ApiCall call)
+{
+    public static JsonObject RowOf(SurveyResult.ConnectionFacts connection) =>
+        new()
+        {
+            ["name"] = NameOf(connection),
+            ["vhost"] = connection.VirtualHost,
+            ["user"] = connection.User,
+            ["node"] = ApiCall.NameOf(new(connection.Node)),
+            ["state"] = connection.IsBlocked ? "blocked" : "running",
+            ["type"] = "network",
+            ["protocol"] = "AMQP 0-9-1",
+            ["host"] = connection.Host,
+            ["port"] = connection.Port,
+            ["peer_host"] = connection.PeerHost,
+            ["peer_port"] = connection.PeerPort,
+            ["ssl"] = connection.HasTls,
+            ["connected_at"] = connection.ConnectedMs,
+            ["timeout"] = connection.HeartbeatMs / 1_000,
+            ["frame_max"] = connection.FrameBytesMax,
+            ["channel_max"] = connection.ChannelsMax,
+            ["channels"] = connection.Channels.Count,
+            ["client_properties"] = new FieldTable(connection.ClientProperties).ToJson(),
+            ["user_provided_name"] = new FieldTable(connection.ClientProperties).Find("connection_name")?.Text,
+        };
+
+    public async Task<List<SurveyResult.ConnectionFacts>> VisibleAsync(string? host)
+    {
+        var all = await call.Survey.ConnectionsAsync(host is null ? null : call.Existing(host));
+        return call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? all : all.FindAll(IsOwn);
+    }
+
+    public async Task<ManagementResponse> ReadAsync(string name) => call.One(await FindAsync(name) is { } found ? RowOf(found) : null);
+
+    public async Task<ManagementResponse> CloseAsync(string name)
+    {
+        if (await FindAsync(name) is not { } connection)
+            return ManagementResponse.Missing;
+        if (!IsOwn(connection))
+            call.RequireOnCluster($"connection '{name}'", AclOperation.Alter);
+        call.Rights.Audit($"closed the connection {name} of {connection.Principal}");
+        await call.UntilAsync(() => call.Survey.TryCloseAsync([connection], "closed through the management API"));
+        return ManagementResponse.Done;
+    }
+
+    public async Task<ManagementResponse> ListChannelsAsync(string? host, string? connectionName) =>
+        call.Many(
+            from connection in await VisibleAsync(host)
+            where connectionName is null || NameOf(connection) == connectionName
+            from channel in connection.Channels
+            select (connection, channel),
+            row => RowOf(row.connection, row.channel)
+        );
+
+    public async Task<List<ConsumerRow>> ConsumersAsync(string? host) =>
+        [
+            .. from connection in await VisibleAsync(host)
+            from channel in connection.Channels
+            from consumer in channel.Consumers
+            let queue = call.Topology.FindQueue(consumer.Queue)
+            where queue is not null && call.Sees(queue)
+            select new ConsumerRow(queue, connection, channel.Number, consumer),
+        ];
+
+    private static string NameOf(SurveyResult.ConnectionFacts connection) =>
+        $"{new PeerAddress(connection.PeerHost, connection.PeerPort)} -> {new PeerAddress(connection.Host, connection.Port)}";
+
+    private static JsonObject RowOf(SurveyResult.ConnectionFacts connection, SurveyResult.ChannelFacts channel) =>
+        new()
+        {
+            ["name"] = $"{NameOf(connection)} ({channel.Number})",
+            ["number"] = channel.Number,
+            ["vhost"] = connection.VirtualHost,
+            ["user"] = connection.User,
+            ["node"] = ApiCall.NameOf(new(connection.Node)),
+            ["confirm"] = channel.Confirms,
+            ["transactional"] = channel.IsTransactional,
+            ["prefetch_count"] = channel.Prefetch,
+            ["consumer_count"] = channel.Consumers.Count,
+            ["messages_unacknowledged"] = channel.Unacknowledged,
+            ["connection_details"] = new JsonObject
+            {
+                ["name"] = NameOf(connection),
+                ["peer_host"] = connection.PeerHost,
+                ["peer_port"] = connection.PeerPort,
+            },
+        };
+
+    private bool IsOwn(SurveyResult.ConnectionFacts connection) => connection.Principal == $"{call.Request.Caller.Principal}";
+
+    private async Task<SurveyResult.ConnectionFacts?> FindAsync(string name) =>
+        (await VisibleAsync(host: null)).Find(connection => NameOf(connection) == name);
+
+    public sealed record ConsumerRow(
+        AmqpQueue Queue,
+        SurveyResult.ConnectionFacts Connection,
+        int Channel,
+        SurveyResult.ConsumerFacts Consumer
+    )
+    {
+        public JsonObject ToJson() =>
+            new()
+            {
+                ["consumer_tag"] = Consumer.Tag,
+                ["queue"] = new JsonObject { ["name"] = Queue.Name, ["vhost"] = Queue.VirtualHost },
+                ["ack_required"] = !Consumer.NoAck,
+                ["exclusive"] = Consumer.IsExclusive,
+                ["prefetch_count"] = Consumer.Prefetch,
+                ["active"] = Consumer.IsActive,
+                ["activity_status"] =
+                    !Consumer.IsActive ? "waiting"
+                    : new QueueArguments(Queue.Arguments).HasSingleActiveConsumer ? "single_active"
+                    : "up",
+                ["arguments"] = new FieldTable(Consumer.Arguments).ToJson(),
+                ["channel_details"] = new JsonObject
+                {
+                    ["name"] = $"{NameOf(Connection)} ({Channel})",
+                    ["number"] = Channel,
+                    ["connection_name"] = NameOf(Connection),
+                    ["user"] = Connection.User,
+                    ["node"] = ApiCall.NameOf(new(Connection.Node)),
+                    ["peer_host"] = Connection.PeerHost,
+                    ["peer_port"] = Connection.PeerPort,
+                },
+            };
+    }
+}

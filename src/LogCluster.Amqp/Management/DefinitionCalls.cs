@@ -1,0 +1,149 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Channels;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Exports and imports RabbitMQ's file of definitions, without its users and permissions.</summary>
+/// <param name="host">Null for all virtual hosts, which each entry then names.</param>
+internal sealed class DefinitionCalls(ApiCall call, string? host)
+{
+    /// <summary>So many channels declare side by side, and share the writes of the topology.</summary>
+    private const int Lanes = 16;
+
+    private static readonly string[] CheckedSections = ["vhosts", "parameters", "policies", "exchanges", "queues"];
+
+    /// <summary>An export is complete or refused, because it serves as a backup.</summary>
+    public ManagementResponse Export()
+    {
+        var policies = new PolicyCalls(call).Visible(host);
+        var entries = call.All<Destination>(host).FindAll(entry => entry is not AmqpQueue { Record.Connection.IsZero: false });
+        if (!entries.TrueForAll(call.Sees))
+            throw new AmqpException(ReplyCode.AccessRefused, "an export needs the right to describe all its queues and exchanges");
+        (string Name, IEnumerable<JsonObject> Rows)[] sections =
+        [
+            ("parameters", []),
+            ("policies", policies.Select(PolicyCalls.RowOf)),
+            ("queues", entries.OfType<AmqpQueue>().Select(QueueCalls.DefinitionOf)),
+            (
+                "exchanges",
+                entries.OfType<AmqpExchange>().Where(one => !Declarations.IsReserved(one.Name)).Select(ExchangeCalls.DefinitionOf)
+            ),
+            ("bindings", new BindingCalls(call).RowsTo(entries).Where(row => row.Source.Length > 0).Select(row => row.Definition)),
+        ];
+        if (host is null)
+            sections =
+            [
+                ("vhosts", call.Scope(host).Select(name => new JsonObject { ["name"] = name })),
+                ("users", []),
+                ("permissions", []),
+                ("topic_permissions", []),
+                ("global_parameters", []),
+                .. sections,
+            ];
+        return ManagementResponse.Written(json =>
+        {
+            json.WriteStartObject();
+            foreach (var (name, value) in new ClusterCalls(call).Versions)
+                json.WriteString(name, $"{value}");
+            foreach (var (name, rows) in sections)
+            {
+                json.WritePropertyName(name);
+                json.WriteRows(host is null ? rows : rows.Select(WithoutHost));
+            }
+
+            json.WriteEndObject();
+        });
+    }
+
+    /// <summary>Our own call: lists the entries that no import would take, by section and index.</summary>
+    public ManagementResponse Check() => call.Many(Refusals(), refusal => new()
+            {
+                ["section"] = refusal.Section,
+                ["index"] = refusal.Index,
+                ["reason"] = refusal.Reason,
+            });
+
+    /// <summary>Changes nothing if the file needs a feature that is missing. After any other failure it may be repeated.</summary>
+    public async Task<ManagementResponse> ImportAsync()
+    {
+        if (Refusals().Select(refusal => refusal.Reason).FirstOrDefault() is { } reason)
+            throw AmqpException.Precondition(reason);
+        foreach (var entry in host is null ? call.Body.Items("vhosts") : [])
+            await new HostCalls(call).AddAsync(entry.Name("name"));
+        foreach (var entry in call.Body.Items("policies"))
+            await new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry);
+        await DeclareAsync("exchanges", (channel, entry) => channel.DeclareExchangeAsync(entry.Name("name"), entry));
+        await DeclareAsync("queues", (channel, entry) => channel.DeclareQueueAsync(entry.Name("name"), entry));
+        await DeclareAsync("bindings", (channel, entry) =>
+            channel.BindAsync(
+                new BindingRow(
+                    HostOf(entry),
+                    entry.Name("source"),
+                    entry.Name("destination"),
+                    entry.Text("destination_type") == "queue"
+                ).With(entry)
+            )
+        );
+        return ManagementResponse.Done;
+    }
+
+    private static JsonObject WithoutHost(JsonObject row)
+    {
+        row.Remove("vhost");
+        return row;
+    }
+
+    private string HostOf(JsonInput entry) => host ?? entry.Name("vhost");
+
+    private async Task DeclareAsync(string section, Func<InnerChannel, JsonInput, Task> declare)
+    {
+        foreach (var entries in call.Body.Items(section).GroupBy(HostOf, StringComparer.Ordinal))
+        {
+            var lanes = entries
+                .Chunk((entries.Count() / Lanes) + 1)
+                .Select(lane => call.OnChannelAsync(call.Existing(entries.Key), async channel =>
+                    {
+                        foreach (var entry in lane)
+                            await declare(channel, entry);
+                    }));
+            await Task.WhenAll(lanes);
+        }
+    }
+
+    private IEnumerable<(string Section, int Index, string Reason)> Refusals() =>
+        from section in CheckedSections
+        from entry in call.Body.Items(section).Index()
+        let reason = RefusalOf(section, entry.Item)
+        where reason is not null
+        select (section, entry.Index, reason);
+
+    private string? RefusalOf(string section, JsonInput entry)
+    {
+        try
+        {
+            var name = entry.Name("name");
+            switch (section)
+            {
+                case "vhosts":
+                    HostCalls.Check(name);
+                    return null;
+                case "policies":
+                    new PolicyCalls(call).Checked(HostOf(entry), name, entry);
+                    return null;
+                case "exchanges":
+                    return ExchangeMethods.FaultOf(entry.Name("type", "direct"), entry.Table("arguments"));
+                case "queues":
+                    new QueueArguments(entry.Table("arguments")).Check(Destination.Describe("queue", name, HostOf(entry)));
+                    return Declarations.IsReserved(name) ? Declarations.Reserved("queue", name).Message : null;
+                default:
+                    return $"LogCluster has no {entry.Name("component")}, which the parameter '{name}' is for";
+            }
+        }
+        catch (AmqpException e)
+        {
+            return e.Message;
+        }
+    }
+}

@@ -1,0 +1,61 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Topologies;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Lists exchanges.</summary>
+internal sealed class ExchangeCalls(ApiCall call)
+{
+    public static JsonObject DefinitionOf(AmqpExchange exchange) =>
+        new()
+        {
+            ["name"] = exchange.Name,
+            ["vhost"] = exchange.VirtualHost,
+            ["type"] = exchange.Record.Type,
+            ["durable"] = exchange.Record.IsDurable,
+            ["auto_delete"] = exchange.Record.IsAutoDelete,
+            ["internal"] = exchange.Record.IsInternal,
+            ["arguments"] = exchange.Arguments.ToJson(),
+        };
+
+    public JsonObject RowOf(AmqpExchange exchange)
+    {
+        var row = DefinitionOf(exchange);
+        if (exchange.Policy is { } policy)
+            row["policy"] = policy.Record.Name;
+        if (call.Topology.DelayTopicOf(exchange) is { } topic)
+            row["topic"] = topic;
+        return row;
+    }
+
+    /// <summary>
+    /// With the default exchange, which has no record. The first connection to a virtual host creates the other standard ones.
+    /// </summary>
+    public async Task<List<AmqpExchange>> ListAsync(string? host)
+    {
+        var defaults = new List<AmqpExchange>();
+        foreach (var name in call.Hosts(host))
+        {
+            defaults.Add(
+                new(
+                    new()
+                    {
+                        VirtualHost = name,
+                        Type = "direct",
+                        IsDurable = true,
+                    }
+                )
+            );
+            if (call.Topology.FindExchange(name, "amq.match") is null)
+                await call.OnChannelAsync(name, _ => Task.CompletedTask);
+        }
+
+        return [.. defaults.Concat(call.Visible<AmqpExchange>(host)).OrderBy(exchange => exchange.VirtualHost, StringComparer.Ordinal)];
+    }
+
+    public async Task<ManagementResponse> ReadAsync(string host, string name)
+    {
+        var found = call.Find(host, name, isQueue: false) ?? (await ListAsync(host)).Find(exchange => exchange.Name == name);
+        return call.One(found is AmqpExchange one ? RowOf(one) : null);
+    }
+}

@@ -1,0 +1,113 @@
+using System.Buffers.Binary;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Unicode;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Wire;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Field tables and the properties of messages as JSON, which knows neither the widths of numbers nor bytes.</summary>
+internal static class FieldJson
+{
+    /// <summary>In the order of their flags, from the highest bit on.</summary>
+    private static readonly string[] PropertyNames =
+    [
+        "content_type",
+        "content_encoding",
+        "headers",
+        "delivery_mode",
+        "priority",
+        "correlation_id",
+        "reply_to",
+        "expiration",
+        "message_id",
+        "timestamp",
+        "type",
+        "user_id",
+        "app_id",
+        "cluster_id",
+    ];
+
+    public static JsonObject ToJson(this FieldTable table) =>
+        new(
+            table
+                .Fields.DistinctBy(field => field.Name, StringComparer.Ordinal)
+                .Select(field => KeyValuePair.Create(field.Name, ValueOf(field)))
+        );
+
+    public static FieldTable Read(JsonElement table) =>
+        FieldTable.Of(table.EnumerateObject().Select(entry => FieldOf(entry.Name, entry.Value)));
+
+    public static JsonObject ToJson(this MessageProperties properties)
+    {
+        var json = new JsonObject();
+        var reader = new FieldReader(properties.Bytes);
+        var flags = reader.Short();
+        foreach (var name in PropertyNames.Where((_, index) => (flags & FlagOf(index)) != 0))
+            json[name] = name switch
+            {
+                "headers" => new FieldTable(reader.LongBytes()).ToJson(),
+                "delivery_mode" or "priority" => reader.Octet(),
+                "timestamp" => reader.LongLong(),
+                _ => TextOf(reader.ShortBytes().Span),
+            };
+        return json;
+    }
+
+    public static MessageProperties ReadProperties(JsonInput json)
+    {
+        var given = PropertyNames.Index().Where(name => json.Find(name.Item) is not null).ToList();
+        using var bytes = new WireWriter();
+        var writer = new FrameWriter(bytes, FrameType.Header, channel: 0);
+        var start = bytes.Position;
+        writer.Short(given.Sum(name => FlagOf(name.Index)));
+        foreach (var (_, name) in given)
+            _ = name switch
+            {
+                "headers" => writer.LongBytes(json.Table(name).Bytes.Span),
+                "delivery_mode" or "priority" => writer.Raw([json.Number<byte>(name)]),
+                "timestamp" => writer.LongLong(json.Number<ulong>(name)),
+                _ => writer.Text(json.Name(name)),
+            };
+        return new(bytes.WrittenSpan[start..].ToArray());
+    }
+
+    private static int FlagOf(int index) => 0x8000 >> index;
+
+    private static JsonNode? ValueOf(Field field) =>
+        field switch
+        {
+            { IsTextOrBytes: true } => TextOf(field.Value.Span),
+            { Integer: { } number } => number,
+            { Flag: { } flag } => flag,
+            { Table: { } table } => table.ToJson(),
+            { Items: { } items } => new JsonArray([.. items.Select(ValueOf)]),
+            { Type: 'T' } => BinaryPrimitives.ReadUInt64BigEndian(field.Value.Span),
+            { Type: 'f' } => NumberOf(BinaryPrimitives.ReadSingleBigEndian(field.Value.Span)),
+            { Type: 'd' } => NumberOf(BinaryPrimitives.ReadDoubleBigEndian(field.Value.Span)),
+            { Type: 'D' } => NumberOf(BinaryPrimitives.ReadInt32BigEndian(field.Value.Span[1..]) / Math.Pow(10, field.Value.Span[0])),
+            _ => null,
+        };
+
+    private static JsonNode NumberOf(double value) => double.IsFinite(value) ? value : $"{value}";
+
+    private static string TextOf(ReadOnlySpan<byte> bytes) =>
+        Utf8.IsValid(bytes) ? Encoding.UTF8.GetString(bytes) : $"Not UTF-8, base64 is: {Convert.ToBase64String(bytes)}";
+
+    private static Field FieldOf(string name, JsonElement value)
+    {
+        var key = Encoding.UTF8.GetBytes(JsonInput.Short(name));
+        return value.ValueKind switch
+        {
+            JsonValueKind.String => Field.Of(name, value.GetString()!),
+            JsonValueKind.True or JsonValueKind.False => Field.Of(name, value.GetBoolean()),
+            JsonValueKind.Object => Field.Of(name, Read(value)),
+            JsonValueKind.Array => Field.Of(name, value.EnumerateArray().Select(item => FieldOf("", item))),
+            JsonValueKind.Number when value.TryGetInt64(out var number) => Field.Of(name, number),
+            JsonValueKind.Number => Field.Of(name, BitConverter.DoubleToInt64Bits(value.GetDouble()), 'd'),
+            _ => new(key, 'V', default),
+        };
+    }
+}

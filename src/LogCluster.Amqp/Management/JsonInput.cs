@@ -1,0 +1,78 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>
+/// An object in the body of a call. Tools send flags and numbers as strings, too. A wrong value throws <see cref="AmqpException"/>.
+/// </summary>
+internal readonly struct JsonInput(JsonElement element)
+{
+    public static JsonInput Parse(ReadOnlyMemory<byte> body)
+    {
+        try
+        {
+            // The parser checks the text of a string only when that is read.
+            for (var reader = new Utf8JsonReader(body.Span); !body.IsEmpty && reader.Read(); )
+                _ = reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName ? reader.GetString() : null;
+            return body.IsEmpty ? default : ObjectOf(JsonElement.Parse(body.Span), "the body");
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        {
+            throw AmqpException.Precondition("not_json");
+        }
+    }
+
+    /// <summary>Throws unless the text fits a short string of AMQP.</summary>
+    public static string Short(string text) =>
+        Encoding.UTF8.GetByteCount(text) <= byte.MaxValue ? text : throw Wrong(Excerpt.Of(text), "at most 255 bytes long");
+
+    public JsonElement? Find(string name) =>
+        element.ValueKind == JsonValueKind.Object && element.TryGetProperty(name, out var value) && value.ValueKind != JsonValueKind.Null
+            ? value
+            : null;
+
+    /// <param name="fallback">Null if the value is required.</param>
+    public string Text(string name, string? fallback = null) =>
+        Find(name) switch
+        {
+            { ValueKind: not (JsonValueKind.Object or JsonValueKind.Array) } value => value.ToString(),
+            null when fallback is not null => fallback,
+            _ => throw Wrong(name, "a string"),
+        };
+
+    public string Name(string name, string? fallback = null) => Short(Text(name, fallback));
+
+    public bool Flag(string name) => bool.TryParse(Text(name, "false"), out var flag) ? flag : throw Wrong(name, "true or false");
+
+    public T Number<T>(string name, T? fallback = null)
+        where T : struct, IParsable<T> =>
+        T.TryParse(Text(name, $"{fallback}"), CultureInfo.InvariantCulture, out var number)
+            ? number
+            : throw Wrong(name, "an integer within its range");
+
+    public JsonInput Inner(string name) => Find(name) is { } value ? ObjectOf(value, name) : default;
+
+    public FieldTable Table(string name) => Inner(name).ToTable();
+
+    public List<JsonInput> Items(string name) =>
+        Find(name) switch
+        {
+            null => [],
+            { ValueKind: JsonValueKind.Array } list => [.. list.EnumerateArray().Select(item => ObjectOf(item, name))],
+            _ => throw Wrong(name, "a list"),
+        };
+
+    private FieldTable ToTable() => element.ValueKind == JsonValueKind.Object ? FieldJson.Read(element) : default;
+
+    /// <summary>RabbitMQ writes some empty objects as empty lists.</summary>
+    private static JsonInput ObjectOf(JsonElement value, string name) =>
+        value.ValueKind == JsonValueKind.Object || (value.ValueKind == JsonValueKind.Array && value.GetArrayLength() == 0)
+            ? new(value)
+            : throw Wrong(name, "an object");
+
+    private static AmqpException Wrong(string name, string kind) => AmqpException.Precondition($"{name} must be {kind}");
+}

@@ -1,0 +1,130 @@
+using LogCluster.Amqp.Connections;
+using LogCluster.Amqp.Sessions;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Node.Controllers;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>The routes of RabbitMQ's management API. Thread-safe.</summary>
+internal static class ManagementApi
+{
+    /// <param name="gateway">Null if the node cannot serve AMQP now.</param>
+    public static async Task<ManagementResponse> ServeAsync(Gateway? gateway, ManagementRequest request)
+    {
+        try
+        {
+            var call = new ApiCall(gateway ?? throw new IOException("The node cannot serve AMQP now."), request);
+            await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
+            return call.Path is ["users" or "permissions" or "topic-permissions", ..]
+                ? throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls")
+                : await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
+        }
+        catch (AmqpException e)
+        {
+            return ManagementResponse.Of(e);
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return ManagementResponse.Of(new AmqpException(ReplyCode.InternalError, e.Message));
+        }
+    }
+
+    private static async Task<ManagementResponse> ReadAsync(ApiCall call)
+    {
+        var host = call.Path.ElementAtOrDefault(1);
+        return call.Path switch
+        {
+            ["overview"] => call.One(await new ClusterCalls(call).OverviewAsync()),
+            ["cluster-name"] => call.One(new() { ["name"] = Handshake.ClusterName }),
+            ["global-parameters", ClusterCalls.IdParameter] => call.One(new ClusterCalls(call).Id),
+            ["whoami"] => call.One(new ClusterCalls(call).User),
+            ["nodes"] => new ClusterCalls(call).ListNodes(),
+            ["feature-flags"] => new ClusterCalls(call).ListFeatures(),
+            ["aliveness-test", var name] => call.One(call.HasHost(name) ? new() { ["status"] = "ok" } : null),
+            ["vhosts"] or ["vhosts", _] => await new HostCalls(call).ReadAsync(host),
+            ["exchanges"] or ["exchanges", _] => call.Many(await new ExchangeCalls(call).ListAsync(host), new ExchangeCalls(call).RowOf),
+            ["exchanges", _, var name] => await new ExchangeCalls(call).ReadAsync(host!, Unaliased(name)),
+            ["exchanges", _, var name, "bindings", "source"] => new BindingCalls(call).ListFrom(host!, Unaliased(name)),
+            ["exchanges", _, var name, "bindings", "destination"] => new BindingCalls(call).ListTo(host!, name, isQueue: false),
+            ["queues"] or ["queues", _] => await new QueueCalls(call).ListAsync(host),
+            ["queues", _, var name] => await new QueueCalls(call).ReadAsync(host!, name),
+            ["queues", _, var name, "bindings"] => new BindingCalls(call).ListTo(host!, name, isQueue: true),
+            ["bindings"] or ["bindings", _] => call.Many(new BindingCalls(call).Visible(host), row => row.ToJson()),
+            ["bindings", _, "e", _, "q" or "e", _] => call.Many(new BindingCalls(call).Between(EndsOf(call)), row => row.ToJson()),
+            ["bindings", _, "e", _, "q" or "e", _, var key] => call.One(new BindingCalls(call).Find(EndsOf(call), key)?.ToJson()),
+            ["policies"] or ["policies", _] => call.Many(new PolicyCalls(call).Visible(host), PolicyCalls.RowOf),
+            ["policies", _, var name] => new PolicyCalls(call).Read(host!, name),
+            ["connections"] or ["vhosts", _, "connections"] => call.Many(
+                await new ConnectionCalls(call).VisibleAsync(host),
+                ConnectionCalls.RowOf
+            ),
+            ["connections", var name] => await new ConnectionCalls(call).ReadAsync(name),
+            ["connections", var name, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host: null, name),
+            ["channels"] or ["vhosts", _, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host, connectionName: null),
+            ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),
+            ["definitions"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
+            ["dead-letter-topics"] => DeadLetterTargets.List(call),
+            _ => ManagementResponse.Missing,
+        };
+    }
+
+    private static async Task<ManagementResponse> ChangeAsync(ApiCall call) =>
+        (call.Request.Method, call.Path) switch
+        {
+            ("PUT", ["vhosts", var host]) => await new HostCalls(call).AddAsync(host),
+            ("DELETE", ["vhosts", var host]) => await new HostCalls(call).DeleteAsync(host),
+            ("PUT", ["exchanges", var host, var name]) => await DeclareAsync(call, host, Unaliased(name), isQueue: false),
+            ("PUT", ["queues", var host, var name]) => await DeclareAsync(call, host, name, isQueue: true),
+            ("DELETE", [var kind and ("queues" or "exchanges"), var host, var name]) => await ChangeAsync(
+                call,
+                call.Find(host, name, isQueue: kind == "queues"),
+                (channel, entry) => channel.DeleteAsync(entry, call.Query("if-unused") == "true", call.Query("if-empty") == "true")
+            ),
+            ("DELETE", ["queues", var host, var name, "contents"]) => await ChangeAsync(
+                call,
+                call.Find(host, name, isQueue: true),
+                (channel, _) => channel.PurgeAsync(name)
+            ),
+            ("POST", ["exchanges", var host, var name, "publish"]) => await new MessageCalls(call).PublishAsync(host, Unaliased(name)),
+            ("POST", ["queues", var host, var name, "get"]) => await new MessageCalls(call).GetAsync(host, name),
+            ("POST", ["bindings", _, "e", _, "q" or "e", _]) => await new BindingCalls(call).AddAsync(EndsOf(call)),
+            ("DELETE", ["bindings", _, "e", _, "q" or "e", _, var key]) => await new BindingCalls(call).DeleteAsync(EndsOf(call), key),
+            ("PUT", ["policies", var host, var name]) => await new PolicyCalls(call).SetAsync(host, name, call.Body),
+            ("DELETE", ["policies", var host, var name]) => await new PolicyCalls(call).DeleteAsync(host, name),
+            ("DELETE", ["connections", var name]) => await new ConnectionCalls(call).CloseAsync(name),
+            ("POST", ["definitions"] or ["definitions", _]) => await new DefinitionCalls(
+                call,
+                call.Path.ElementAtOrDefault(1)
+            ).ImportAsync(),
+            ("POST", ["definitions-check"]) => new DefinitionCalls(call, host: null).Check(),
+            _ => ManagementResponse.Error(405, "method_not_allowed", "LogCluster does not serve this call."),
+        };
+
+    private static async Task<ManagementResponse> DeclareAsync(ApiCall call, string host, string name, bool isQueue)
+    {
+        var isNew = call.Find(host, name, isQueue) is null;
+        await call.OnChannelAsync(call.Existing(host), channel =>
+            isQueue ? channel.DeclareQueueAsync(name, call.Body) : channel.DeclareExchangeAsync(name, call.Body)
+        );
+        return ManagementResponse.Stored(isNew);
+    }
+
+    private static async Task<ManagementResponse> ChangeAsync(
+        ApiCall call,
+        Destination? entry,
+        Func<InnerChannel, Destination, Task> change
+    )
+    {
+        if (entry is null)
+            return ManagementResponse.Missing;
+        await call.OnChannelAsync(entry.VirtualHost, channel => change(channel, entry));
+        return ManagementResponse.Done;
+    }
+
+    private static BindingRow EndsOf(ApiCall call) =>
+        new(call.Existing(call.Path[1]), Unaliased(call.Path[3]), call.Path[5], IsToQueue: call.Path[4] == "q");
+
+    /// <summary>A path cannot end with the empty name of the default exchange.</summary>
+    private static string Unaliased(string exchange) => exchange == "amq.default" ? "" : exchange;
+}

@@ -1,0 +1,57 @@
+using System.Buffers;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>A call of RabbitMQ's management API, apart from the protocol that has carried it.</summary>
+/// <param name="Target">The path below <c>/api/</c> with its query, still escaped, because names have slashes.</param>
+public sealed record ManagementRequest(Caller Caller, string Method, string Target, ReadOnlyMemory<byte> Body = default)
+{
+    /// <summary>The AMQP listeners of this node.</summary>
+    public IReadOnlyList<(string Name, PeerAddress Address)> Listeners { get; init; } = [];
+}
+
+/// <summary>A status of HTTP, and JSON.</summary>
+public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = default)
+{
+    public static ManagementResponse Done { get; } = new(204);
+
+    public static ManagementResponse Missing { get; } = Error(404, "Object Not Found", "Not Found");
+
+    /// <summary>The relative address of a new binding.</summary>
+    public string? Location { get; init; }
+
+    public static ManagementResponse Of(JsonNode body, int status = 200) => Written(json => body.WriteTo(json)) with { Status = status };
+
+    public static ManagementResponse Error(int status, string error, string reason) =>
+        Of(new JsonObject { ["error"] = error, ["reason"] = reason }, status);
+
+    internal static ManagementResponse Stored(bool isNew) => isNew ? new(201) : Done;
+
+    /// <summary>RabbitMQ has status 401 also for a missing right.</summary>
+    internal static ManagementResponse Of(AmqpException refusal) =>
+        refusal.Code switch
+        {
+            ReplyCode.AccessRefused => Error(401, "not_authorised", refusal.Message),
+            ReplyCode.NotFound => Error(404, "not_found", refusal.Message),
+            ReplyCode.InternalError or ReplyCode.ResourceError or ReplyCode.ConnectionForced => Error(
+                503,
+                "service_unavailable",
+                refusal.Message
+            ),
+            _ => Error(400, "bad_request", refusal.Message),
+        };
+
+    internal static ManagementResponse Written(Action<Utf8JsonWriter> write)
+    {
+        var bytes = new ArrayBufferWriter<byte>();
+        using (var json = new Utf8JsonWriter(bytes, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
+            write(json);
+        return new(200, bytes.WrittenMemory);
+    }
+}

@@ -1,0 +1,75 @@
+using System.Buffers.Text;
+using System.Text;
+using System.Text.Json.Nodes;
+using System.Text.Unicode;
+using LogCluster.Amqp.Wire;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Publishes and gets messages.</summary>
+internal sealed class MessageCalls(ApiCall call)
+{
+    /// <summary>A response gets no further message when it has so many bytes.</summary>
+    private const int ResponseBytesMax = 4 << 20;
+
+    public async Task<ManagementResponse> PublishAsync(string host, string exchange)
+    {
+        var payload = call.Body.Text("payload");
+        var body = call.Body.Text("payload_encoding") switch
+        {
+            "string" => Encoding.UTF8.GetBytes(payload),
+            "base64" when Base64.IsValid(payload) => Convert.FromBase64String(payload),
+            _ => throw AmqpException.Precondition("payload_encoding must be string, or base64 with such a payload"),
+        };
+        var properties = FieldJson.ReadProperties(call.Body.Inner("properties"));
+        var result = new JsonObject();
+        await call.OnChannelAsync(call.Existing(host), async channel =>
+            result["routed"] = await channel.PublishAsync(exchange, call.Body.Name("routing_key"), properties, body)
+        );
+        return ManagementResponse.Of(result);
+    }
+
+    public async Task<ManagementResponse> GetAsync(string host, string queue)
+    {
+        var countMax = call.Body.Number<uint>("count");
+        var shownBytesMax = call.Body.Number<uint>("truncate", uint.MaxValue);
+        var allowsText = call.Body.Text("encoding") != "base64";
+        MethodId? ending = call.Body.Text("ackmode") switch
+        {
+            "ack_requeue_true" or "reject_requeue_true" => null,
+            "ack_requeue_false" => MethodId.BasicAck,
+            "reject_requeue_false" => MethodId.BasicNack,
+            _ => throw AmqpException.Precondition("ackmode must be ack or reject, followed by _requeue_true or _requeue_false"),
+        };
+        var messages = new List<GotMessage>();
+        await call.OnChannelAsync(call.Existing(host), async channel =>
+        {
+            for (var bytes = 0; messages.Count < countMax && bytes < ResponseBytesMax && await channel.GetAsync(queue) is { } message; )
+            {
+                messages.Add(message);
+                bytes += AmqpMessage.MemoryBytesOf(message.Properties.Bytes.Length + message.Body.Length);
+            }
+
+            if (ending is { } method)
+                await channel.SettleAsync(method);
+        });
+        return ManagementResponse.Written(json => json.WriteRows(messages.Select(message => RowOf(message, shownBytesMax, allowsText))));
+    }
+
+    private static JsonObject RowOf(GotMessage message, uint shownBytesMax, bool allowsText)
+    {
+        var shown = message.Body.AsSpan(0, (int)Math.Min(shownBytesMax, message.Body.Length));
+        var isText = allowsText && Utf8.IsValid(shown);
+        return new()
+        {
+            ["payload_bytes"] = message.Body.Length,
+            ["redelivered"] = message.IsRedelivered,
+            ["exchange"] = message.Exchange,
+            ["routing_key"] = message.Key,
+            ["message_count"] = message.ReadyCount,
+            ["properties"] = message.Properties.ToJson() is { Count: > 0 } properties ? properties : new JsonArray(),
+            ["payload"] = isText ? Encoding.UTF8.GetString(shown) : Convert.ToBase64String(shown),
+            ["payload_encoding"] = isText ? "string" : "base64",
+        };
+    }
+}

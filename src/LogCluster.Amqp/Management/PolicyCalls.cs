@@ -1,0 +1,83 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Policies. They reach the queues of all users, so they count as settings of the cluster.</summary>
+internal sealed class PolicyCalls(ApiCall call)
+{
+    public static JsonObject RowOf(PolicyRecord policy) =>
+        new()
+        {
+            ["vhost"] = policy.VirtualHost,
+            ["name"] = policy.Name,
+            ["pattern"] = policy.Pattern,
+            ["apply-to"] = policy.ApplyTo,
+            ["definition"] = new FieldTable(policy.Definition).ToJson(),
+            ["priority"] = policy.Priority,
+        };
+
+    public List<PolicyRecord> Visible(string? host)
+    {
+        call.RequireOnCluster("policies", AclOperation.DescribeConfigs);
+        return All(host);
+    }
+
+    public ManagementResponse Read(string host, string name) =>
+        call.One(Visible(host).Where(policy => policy.Name == name).Select(RowOf).FirstOrDefault());
+
+    public PolicyRecord Checked(string host, string name, JsonInput json)
+    {
+        var policy = new PolicyRecord
+        {
+            VirtualHost = host,
+            Name = name,
+            Pattern = json.Text("pattern"),
+            ApplyTo = json.Name("apply-to", "all"),
+            Priority = json.Number<int>("priority", 0),
+            Definition = json.Table("definition").Bytes,
+            Owner = call.Rights.AsOwner,
+        };
+        AmqpPolicy.Check(policy);
+        return policy;
+    }
+
+    public async Task<ManagementResponse> SetAsync(string host, string name, JsonInput json)
+    {
+        var isNew = FindForChange(host, name) is null;
+        var policy = Checked(host, name, json);
+        await call.ChangeAsync(policy);
+        call.Rights.Audit($"set the policy {RowOf(policy).ToJsonString()}");
+        return ManagementResponse.Stored(isNew);
+    }
+
+    public async Task<ManagementResponse> DeleteAsync(string host, string name)
+    {
+        if (FindForChange(host, name) is not { } policy)
+            return ManagementResponse.Missing;
+        await call.ChangeAsync(new TopologyRemoval { Id = policy.Id });
+        call.Rights.Audit($"deleted {Destination.Describe("policy", name, host)}");
+        return ManagementResponse.Done;
+    }
+
+    private PolicyRecord? FindForChange(string host, string name)
+    {
+        call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+        return All(host).Find(policy => policy.Name == name);
+    }
+
+    private List<PolicyRecord> All(string? host)
+    {
+        var hosts = call.Scope(host);
+        return
+        [
+            .. call
+                .Topology.Policies.Select(policy => policy.Record)
+                .Where(policy => hosts.Contains(policy.VirtualHost))
+                .OrderBy(policy => (policy.VirtualHost, policy.Name)),
+        ];
+    }
+}

@@ -1,0 +1,173 @@
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Management;
+using LogCluster.Broker;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Http;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Settings;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Server.Http;
+
+/// <summary>
+/// Carries RabbitMQ's management API over HTTP: it guards against browsers, logs the caller in, and serves the health checks. Thread-safe.
+/// </summary>
+internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts)
+{
+    public const string ListenerKey = "amqp.management.listener";
+
+    private const string Root = "/api/";
+
+    /// <summary>Calls with larger bodies take turns, which bounds their memory.</summary>
+    private const int SmallBodyBytes = 128 << 10;
+
+    /// <summary>The largest message fits in Base64.</summary>
+    private static readonly HttpLimits Limits = new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 24 << 20);
+    private static readonly string GuestLogin = $"Basic {Convert.ToBase64String("guest:guest"u8)}";
+
+    private readonly AsyncLock _largeBodies = new();
+
+    /// <summary>Null without the API. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static PeerAddress? AddressOf(NodeConfig config) =>
+        config.AmqpManagementListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
+
+    /// <summary>
+    /// Starts it on a broker that is ready. Null if it is off or has failed, which costs nothing else. The caller disposes it.
+    /// </summary>
+    public static async Task<IAsyncDisposable?> StartAsync(BrokerNode node, NodeConfig config)
+    {
+        if (AddressOf(config) is not { } address || node.Addresses.Count == 0)
+            return null;
+        if (address.Host.Length == 0 && AdmitsGuest(node))
+            address = address with { Host = "127.0.0.1" };
+        var log = node.LogOf(LogArea.Node);
+        HttpServer? server = null;
+        try
+        {
+            server = new(
+                NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.AmqpManagementListener!) with
+                {
+                    Address = address,
+                },
+                Limits,
+                PageJson.Default
+            );
+            new ManagementPort(node, new([address.Host, .. config.ConsoleHosts])).Map(server.App);
+            var bound = (address with { Port = await server.StartAsync() }).ToString();
+            LogManagementStarted(log, bound);
+            return server;
+        }
+        catch (Exception e) when (e is IOException or BrokerConfigurationException)
+        {
+            LogManagementFailed(log, failure: null, e.Message);
+            if (server is not null)
+                await server.DisposeAsync();
+            return null;
+        }
+    }
+
+    /// <summary>An open listener beside a guarded one is for the nodes, and its anonymous user may be a super user.</summary>
+    private static bool AdmitsGuest(BrokerNode node) =>
+        !node.Authentication.HasUsers && node.Addresses.All(listener => node.Authentication.AdmitsStrangers(listener.Name));
+
+    private void Map(WebApplication app)
+    {
+        app.Use((context, next) => RefusalOf(context.Request) is { } refusal ? WriteAsync(context, refusal) : next(context));
+        app.Use(HttpCaller.UseBasicLoginAsync);
+        app.Run(async context => await WriteAsync(context, await ServeAsync(context)));
+    }
+
+    /// <summary>A page that has rebound its name knows the password of guest, but no other.</summary>
+    private ManagementResponse? RefusalOf(HttpRequest request) =>
+        CrossSite.IsFromPage(request) ? ManagementResponse.Error(403, "forbidden", "Pages in a browser may not call this API.")
+        : AdmitsGuest(node) && hosts.RefusalOf(request) is { } refusal ? ManagementResponse.Error(421, "misdirected", refusal)
+        : null;
+
+    private async Task<ManagementResponse> ServeAsync(HttpContext context)
+    {
+        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        if (!target.StartsWith(Root, StringComparison.Ordinal))
+            return ManagementResponse.Error(404, "not_found", "This port serves only /api/. LogCluster's console shows the queues.");
+        var caller = HttpCaller.Of(context);
+        if (caller.Principal == Principal.Anonymous && !(AdmitsGuest(node) && context.Request.Headers.Authorization == GuestLogin))
+        {
+            HttpCaller.Challenge(context.Response);
+            return ManagementResponse.Error(401, "not_authorized", "Not_Authorized");
+        }
+
+        var request = new ManagementRequest(caller, context.Request.Method, target[Root.Length..]);
+        try
+        {
+            return request.Target.Split('?')[0].Split('/') is ["health", "checks", .. var check]
+                ? await CheckAsync(check, caller)
+                : await ForwardAsync(request, context);
+        }
+        catch (Exception e) when (e is not (IOException or OperationCanceledException))
+        {
+            LogManagementFailed(node.LogOf(LogArea.Node), e, e.Message);
+            return ManagementResponse.Error(500, "internal_server_error", "The log of the node says why.");
+        }
+    }
+
+    private async Task<ManagementResponse> ForwardAsync(ManagementRequest request, HttpContext context)
+    {
+        var reader = context.Request.BodyReader;
+        var start = (await reader.ReadAtLeastAsync(SmallBodyBytes, context.RequestAborted)).Buffer;
+        var isSmall = start.Length < SmallBodyBytes;
+        reader.AdvanceTo(start.Start);
+        using IDisposable? turn = isSmall ? null : await _largeBodies.AcquireAsync();
+        using var body = new MemoryStream();
+        await reader.CopyToAsync(body, context.RequestAborted);
+        return await node.ManageAmqpAsync(request with { Body = body.GetBuffer().AsMemory(0, (int)body.Length) });
+    }
+
+    private async Task<ManagementResponse> CheckAsync(string[] check, Caller caller)
+    {
+        var reasons = check switch
+        {
+            ["alarms" or "local-alarms" or "virtual-hosts" or "is-in-service" or "ready-to-serve-clients"] => node.ReasonsNotReady,
+            ["node-is-quorum-critical"] => (await node.CheckStopAsync()).Reasons,
+            ["port-listener", var port] => node.AmqpAddresses.Any(listener => $"{listener.Address.Port}" == port)
+                ? []
+                : ["No active listener"],
+            _ => null,
+        };
+        if (reasons is null)
+            return ManagementResponse.Missing;
+        var shown = string.Join(' ', HttpPages.Shown(reasons, node.AccessOf(caller, "a health check")));
+        return reasons is []
+            ? ManagementResponse.Of(new JsonObject { ["status"] = "ok" })
+            : ManagementResponse.Of(new JsonObject { ["status"] = "failed", ["reason"] = shown }, 503);
+    }
+
+    private static async Task WriteAsync(HttpContext context, ManagementResponse result)
+    {
+        var response = context.Response;
+        response.StatusCode = result.Status;
+        response.Headers.Location = result.Location;
+        response.Headers.CacheControl = "no-store";
+        response.Headers.XContentTypeOptions = "nosniff";
+        if (result.Body.IsEmpty)
+            return;
+        response.ContentType = "application/json";
+        response.ContentLength = result.Body.Length;
+        await response.Body.WriteAsync(result.Body, context.RequestAborted);
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.ManagementStarted,
+        Level = LogLevel.Information,
+        Message = "RabbitMQ's management API listens on {Listener}"
+    )]
+    private static partial void LogManagementStarted(ILogger logger, string listener);
+
+    [LoggerMessage(EventId = EventIds.ManagementFailed, Level = LogLevel.Warning, Message = "RabbitMQ's management API failed: {Reason}")]
+    private static partial void LogManagementFailed(ILogger logger, Exception? failure, string reason);
+}
