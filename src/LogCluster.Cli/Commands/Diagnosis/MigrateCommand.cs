@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Queues;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
@@ -25,7 +26,11 @@ internal static class MigrateCommand
                 checks.Add(await CheckFileAsync(file, context.Cancellation));
             return HealthCommand.Show(context, checks);
         });
-        return new("migrate", "Helps to move a cluster from Apache Kafka, and back.", "logctl migrate check") { check };
+        return new("migrate", "Helps to move from Apache Kafka or RabbitMQ, and back.", "logctl migrate check")
+        {
+            check,
+            MigrateRabbitCommand.Create(common),
+        };
     }
 
     private static async Task<HealthCheck> CheckFileAsync(string file, CancellationToken cancellation)

@@ -1,0 +1,45 @@
+using System.Collections.Concurrent;
+using RabbitMQ.Client;
+
+namespace LogCluster.Cli.Migration;
+
+/// <summary>
+/// Publishes in order, with many confirms under way. The library's own tracking would add a header to each message. One publish at a time.
+/// </summary>
+internal sealed class ConfirmedChannel
+{
+    private readonly ConcurrentDictionary<ulong, TaskCompletionSource<bool>> _open = new();
+
+    /// <summary>A return does not name its publish, so no later confirm counts.</summary>
+    private volatile bool _hasReturned;
+
+    public ConfirmedChannel(IChannel channel)
+    {
+        Channel = channel;
+        channel.BasicReturnAsync += (_, _) => Task.FromResult(_hasReturned = true);
+        channel.BasicAcksAsync += (_, ack) => EndAsync(ack.DeliveryTag, ack.Multiple, isTaken: !_hasReturned);
+        channel.BasicNacksAsync += (_, nack) => EndAsync(nack.DeliveryTag, nack.Multiple, isTaken: false);
+        channel.ChannelShutdownAsync += (_, _) => EndAsync(ulong.MaxValue, withEarlier: true, isTaken: false);
+    }
+
+    public IChannel Channel { get; }
+
+    /// <summary>Completes when the message is sent. The inner task then says whether a queue has it.</summary>
+    public async Task<Task<bool>> PublishAsync(string exchange, string key, BasicProperties properties, ReadOnlyMemory<byte> body)
+    {
+        var confirm = _open[await Channel.GetNextPublishSequenceNumberAsync()] = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        await Channel.BasicPublishAsync(exchange, key, mandatory: true, properties, body);
+        return confirm.Task;
+    }
+
+    private Task EndAsync(ulong last, bool withEarlier, bool isTaken)
+    {
+        foreach (var number in withEarlier ? _open.Keys.Where(number => number <= last) : [last])
+        {
+            if (_open.TryRemove(number, out var confirm))
+                confirm.SetResult(isTaken);
+        }
+
+        return Task.CompletedTask;
+    }
+}

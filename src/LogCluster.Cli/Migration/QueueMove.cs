@@ -1,0 +1,162 @@
+using System.Threading.Channels;
+using LogCluster.Cli.Output;
+using RabbitMQ.Client;
+using RabbitMQ.Client.Events;
+using RabbitMQ.Client.Exceptions;
+
+namespace LogCluster.Cli.Migration;
+
+/// <summary>
+/// Moves the messages that wait in one queue, in their order. It acknowledges each at the source only after the target has confirmed it. So
+/// a failure loses none, and doubles at most one batch. Used once.
+/// </summary>
+/// <param name="user">The user at the target.</param>
+internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedChannel target, string user)
+{
+    private const ushort BatchCount = 250;
+
+    /// <summary>A queue that has messages and delivers none for so many checks gives them to other consumers.</summary>
+    private const int SilentChecksMax = 100;
+
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>The prefetch limits it.</summary>
+    private readonly Channel<BasicGetResult> _delivered = Channel.CreateUnbounded<BasicGetResult>();
+    private string? _detour;
+    private long _movedCount;
+
+    /// <summary>A cancellation ends it after the current batch.</summary>
+    public async Task<MoveOutcome> RunAsync(Progress progress, CancellationToken stop)
+    {
+        try
+        {
+            var waiting = await source.MessageCountAsync(queue.Name, stop);
+
+            // The end of a consumer would delete an auto-delete queue with the rest of its messages.
+            var consumer = waiting == 0 || queue.IsAutoDelete ? null : await ConsumeAsync();
+            while (_movedCount < waiting && await (consumer is null ? GetAsync(stop) : ReceiveAsync(stop)) is [_, ..] batch)
+            {
+                await ForwardAsync(batch);
+                progress.Add(batch.Count);
+            }
+
+            if (consumer is not null)
+            {
+                await source.BasicCancelAsync(consumer, cancellationToken: CancellationToken.None);
+                await foreach (var batch in _delivered.Reader.ReadAllAsync(CancellationToken.None).Chunk(BatchCount))
+                    await ForwardAsync([.. batch]);
+            }
+
+            var rest = await source.QueueDeclarePassiveAsync(queue.Name, CancellationToken.None);
+            return new(_movedCount, rest.MessageCount, rest.ConsumerCount, Fault: null);
+        }
+        catch (Exception e) when (e is RabbitMQClientException or IOException)
+        {
+            var reason = (target.Channel.CloseReason ?? source.CloseReason)?.ReplyText ?? e.Message;
+            return new(_movedCount, Left: null, Consumers: null, reason);
+        }
+    }
+
+    private async Task<string> ConsumeAsync()
+    {
+        var consumer = new AsyncEventingBasicConsumer(source);
+        consumer.ReceivedAsync += (_, got) =>
+            Task.FromResult(
+                _delivered.Writer.TryWrite(
+                    new(got.DeliveryTag, got.Redelivered, got.Exchange, got.RoutingKey, 0, got.BasicProperties, got.Body.ToArray())
+                )
+            );
+        consumer.UnregisteredAsync += (_, _) => Task.FromResult(_delivered.Writer.TryComplete());
+        await source.BasicQosAsync(prefetchSize: 0, BatchCount, global: false);
+        return await source.BasicConsumeAsync(queue.Name, autoAck: false, consumer);
+    }
+
+    private async Task<List<BasicGetResult>> GetAsync(CancellationToken stop)
+    {
+        var batch = new List<BasicGetResult>();
+        while (
+            batch.Count < BatchCount
+            && !stop.IsCancellationRequested
+            && await source.BasicGetAsync(queue.Name, autoAck: false, CancellationToken.None) is { } message
+        )
+            batch.Add(message);
+        return batch;
+    }
+
+    /// <summary>Empty if no more messages come.</summary>
+    private async Task<List<BasicGetResult>> ReceiveAsync(CancellationToken stop)
+    {
+        Task arrival = _delivered.Reader.WaitToReadAsync(stop).AsTask();
+        for (var checks = 0; checks < SilentChecksMax; checks++)
+        {
+            await arrival.WaitAsync(CheckInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (arrival.IsCompleted || await source.MessageCountAsync(queue.Name, CancellationToken.None) == 0)
+                break;
+        }
+
+        var batch = new List<BasicGetResult>();
+        while (!stop.IsCancellationRequested && _delivered.Reader.TryRead(out var message))
+            batch.Add(message);
+        return batch;
+    }
+
+    private async Task ForwardAsync(List<BasicGetResult> batch)
+    {
+        if (_detour is null && batch.Exists(NeedsDetour))
+        {
+            _detour = $"moved.{queue.Name}";
+            await target.Channel.ExchangeDeclareAsync(_detour, ExchangeType.Fanout, durable: true, autoDelete: true);
+            await target.Channel.QueueBindAsync(queue.Name, _detour, routingKey: "");
+        }
+
+        var confirms = new List<Task<bool>>();
+        try
+        {
+            foreach (var message in batch)
+                confirms.Add(
+                    await target.PublishAsync(NeedsDetour(message) ? _detour! : "", message.RoutingKey, PropertiesOf(message), message.Body)
+                );
+        }
+        finally
+        {
+            foreach (var (message, _) in batch.Zip(await Task.WhenAll(confirms)).Where(sent => sent.Second))
+            {
+                await source.BasicAckAsync(message.DeliveryTag, multiple: false);
+                _movedCount++;
+            }
+        }
+
+        if ((await Task.WhenAll(confirms)).Contains(false))
+            throw new IOException("the target refuses messages; its queue may be full");
+    }
+
+    /// <summary>Its own exchange would copy it to other queues again, and the default exchange would need another routing key.</summary>
+    private bool NeedsDetour(BasicGetResult message) =>
+        message.RoutingKey != queue.Name || message.BasicProperties.Headers?.ContainsKey("CC") == true;
+
+    private BasicProperties PropertiesOf(BasicGetResult message)
+    {
+        var properties = new BasicProperties(message.BasicProperties);
+        if (message.Exchange.Length > 0)
+            Keep("x-moved-exchange", message.Exchange);
+
+        // A server refuses the name of another user.
+        if (properties.UserId is { } author && author != user)
+        {
+            Keep("x-moved-user-id", author);
+            properties.ClearUserId();
+        }
+
+        return properties;
+
+        void Keep(string header, string value) =>
+            (properties.Headers ??= new Dictionary<string, object?>(StringComparer.Ordinal)).TryAdd(header, value);
+    }
+}
+
+/// <summary>How far a queue has moved, with the ready messages and the consumers that its source still has.</summary>
+internal sealed record MoveOutcome(long Moved, long? Left, long? Consumers, string? Fault)
+{
+    /// <summary>A consumer may still give messages back.</summary>
+    public bool IsComplete => this is { Left: 0, Consumers: 0 };
+}
