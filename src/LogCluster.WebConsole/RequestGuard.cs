@@ -55,7 +55,7 @@ internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
         // A page of another origin can send this header only after a preflight, which is never granted.
         if (!HttpMethods.IsGet(request.Method) && request.Headers.XRequestedWith.Count == 0)
             throw new RefusedException(StatusCodes.Status403Forbidden, "This call needs the header X-Requested-With, with any value.");
-        if (request.Headers["Sec-Fetch-Site"] is ["cross-site" or "same-site"])
+        if (CrossSite.IsDeclared(request))
             throw new RefusedException(StatusCodes.Status403Forbidden, "Other sites may not call the console.");
         if (context.GetEndpoint() is null)
             throw new RefusedException(StatusCodes.Status404NotFound, "There is no such call. /openapi.json lists them.");

@@ -22,6 +22,7 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
     groups: "No groups.",
     "dead-letters": "No dead-letter topics.",
     exchanges: "No exchanges.",
+    amqp: "No queues.",
     transactions: "No transactional producers.",
     access: "No SCRAM users.",
     topics: "Create the first one.",
@@ -145,4 +146,30 @@ test("silent connections lock out no browser, and huge records are decoded one a
   ))
     await expect(response).toBeOK();
   expect(Date.now() - startedAt).toBeGreaterThan(1500);
+});
+
+test("the queues of AMQP show their figures, bindings and messages, and keep them", async ({ page, request }) => {
+  cluster.startAlone("logcluster.console.listener=127.0.0.1:7292", "amqp.management.listener=127.0.0.1:7672");
+  await cluster.waitFor(/The console listens/);
+  const headers = { Authorization: `Basic ${btoa("guest:guest")}` };
+  const post = (path: string, data: object) => request.post(`http://127.0.0.1:7672/api/${path}`, { headers, data, failOnStatusCode: true });
+  await post("definitions/%2F", {
+    queues: [{ name: "Shop:Order", durable: true }],
+    exchanges: [{ name: "later", type: "x-delayed-message", arguments: { "x-delayed-type": "topic" } }],
+    bindings: [{ source: "later", destination: "Shop:Order", destination_type: "queue", routing_key: "order.*" }],
+  });
+  for (const properties of [{}, { headers: { "x-delay": 3_600_000 } }])
+    await post("exchanges/%2F/later/publish", { routing_key: "order.paid", payload: "order-17", payload_encoding: "string", properties });
+
+  await page.goto("/amqp");
+  await page.getByRole("link", { name: "Shop:Order" }).click();
+  await expect(row(page, "Bindings", "later")).toContainText("order.*");
+  await inspect(page, "amqp-queue");
+  await page.getByRole("link", { name: "Messages" }).click();
+  await expect(page.getByText("order-17")).toBeVisible();
+  await page.goto("/amqp");
+  await expect(rows(page, "Queues").locator("td").nth(3)).toHaveText("1");
+  await inspect(page, "amqp");
+  await page.getByRole("link", { name: "Pending messages" }).click();
+  await expect(rows(page, "Pending messages")).toHaveCount(1);
 });

@@ -156,6 +156,25 @@ groups:
           description: "A target is missing, offline or refuses records, a message matches no binding, or the exchange has a backlog."
           command: "logctl exchanges describe {{ $labels.exchange }}"
 
+      - alert: LogClusterAmqpPublishersBlocked
+        expr: logcluster_amqp_blocked_connections > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} AMQP connections of {{ $labels.instance }} cannot publish"
+          description: "They wait for memory, a disk, replicas or their quota."
+          command: "logctl amqp connections"
+
+      - alert: LogClusterAmqpMessagesRefused
+        expr: increase(logcluster_amqp_refused_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queues refuse the messages of AMQP clients of {{ $labels.instance }}"
+          description: "A queue is at its limit, or temporary queues are out of memory. A publisher without confirms loses these messages."
+          command: "logctl amqp queues"
+
       - alert: LogClusterListenerCertificateExpiring
         expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400
         for: 15m

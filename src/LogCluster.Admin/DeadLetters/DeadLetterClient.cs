@@ -1,6 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Topics;
 
@@ -15,7 +17,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     internal const long ClockSlackMs = 60_000;
 
     /// <summary>
-    /// The topics that take the dead letters of share groups or exchanges, or have a name that frameworks use for theirs.
+    /// The topics that take the dead letters of any queue or exchange, or have a name that frameworks use for theirs.
     /// </summary>
     public async Task<List<string>> FindTopicsAsync()
     {
@@ -23,6 +25,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         var enabled = (await admin.Configs.ReadTopicsAsync(names, EnableKey, "exchange.deadletter.topic"))
             .Where(config => config.Key != EnableKey || config.Value == "true")
             .Select(config => config.Key == EnableKey ? config.Topic : config.Value)
+            .Concat((await new AmqpReader(admin.Cluster).DeadLetterTopicsAsync()).Where(queue => queue.IsLast).Select(queue => queue.Topic))
             .Intersect(names, StringComparer.Ordinal);
         return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
     }
@@ -124,9 +127,16 @@ public sealed record DeadLetterQuery(
     internal async Task<RecordFetcher> OpenAsync(AdminClient admin) =>
         await admin.Records.OpenAsync(
             Partition is { } only ? [new(Topic, only)] : (await admin.Cluster.RequireTopicAsync(Topic)).Ids,
-            From,
+            From is null or OffsetPosition.Earliest ? await FindQueueStartAsync(admin) : From,
             To
         );
+
+    /// <summary>The topic of an AMQP queue still has the letters that were acknowledged or purged there.</summary>
+    private async Task<OffsetPosition?> FindQueueStartAsync(AdminClient admin) =>
+        (await new AmqpReader(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic)
+        && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
+            ? new OffsetPosition.At(start.Offset)
+            : null;
 }
 
 /// <summary>The dead letters of one origin, group and reason, with the timestamps of the first and the last.</summary>

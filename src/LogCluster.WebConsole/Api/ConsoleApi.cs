@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using LogCluster.Admin.Amqp;
 using LogCluster.Core.Security;
 using LogCluster.WebConsole.Sessions;
 
@@ -28,6 +29,7 @@ internal static class ConsoleApi
         GroupApi.Map(api);
         DeadLetterApi.Map(api);
         ExchangeApi.Map(api);
+        AmqpApi.Map(api);
         TransactionApi.Map(api);
         AccessApi.Map(api);
     }
@@ -60,6 +62,8 @@ public sealed record Credentials(string User, string Password);
 [JsonSerializable(typeof(RecordRow))]
 [JsonSerializable(typeof(TraceRow[]))]
 [JsonSerializable(typeof(View<Acl[]>))]
+[JsonSerializable(typeof(View<AmqpLists>))]
+[JsonSerializable(typeof(View<AmqpQueueDetails>))]
 [JsonSerializable(typeof(View<CheckRow[]>))]
 [JsonSerializable(typeof(View<ConfigRow[]>))]
 [JsonSerializable(typeof(View<ExchangeDetails>))]

@@ -3,7 +3,9 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Confluent.Kafka;
+using LogCluster.Interop.Amqp;
 using LogCluster.Interop.Nodes;
+using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Interop.Monitoring;
 
@@ -77,6 +79,7 @@ public sealed partial class AlertTests
                 .Select(alert => alert.Groups["name"].Value)
                 .Except([OfListener])
                 .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
+                .Where(name => !name.StartsWith("LogClusterAmqp", StringComparison.Ordinal))
                 .Select(name => Fired(name))
         );
         // Last, because this node is an active controller, too.
@@ -84,6 +87,28 @@ public sealed partial class AlertTests
         await prometheus.UntilDataAsync([Fired(OfListener)]);
         await again.CancelAsync();
         await Task.WhenAll(running);
+    }
+
+    [Fact]
+    public async Task The_alerts_for_AMQP_fire_for_a_full_queue_and_a_blocked_publisher()
+    {
+        var port = Ports.Free();
+        await using var nodes = await AmqpNodes.StartAsync(1, $"logcluster.http.listener=127.0.0.1:{port}");
+        var rules = Wait().Replace(await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml")), "for: 1s");
+        await using var prometheus = await PrometheusProcess.StartAsync([port], rules);
+        await prometheus.UntilDataAsync(["logcluster_amqp_refused_total == 0"]);
+        await using var client = await AmqpClient.ConnectAsync(nodes.UriOf(1));
+
+        await client.DeclareAsync("full", new() { ["x-max-length"] = 1, ["x-overflow"] = "reject-publish" });
+        await client.PublishAsync("full", "fits");
+        await Assert.ThrowsAsync<PublishException>(() => client.PublishAsync("full", "too many"));
+        await client.DeclareAsync("slow");
+        await QuorumText.Logctl(nodes.Brokers.Bootstrap, "quotas", "set", "client-id/amqp", "--produce", "1KB").OutputAsync();
+        var publishing = Task.WhenAll(Enumerable.Range(0, 5).Select(_ => client.PublishAsync("slow", new('x', 3 << 20))));
+
+        await prometheus.UntilDataAsync([Fired("LogClusterAmqpMessagesRefused"), Fired("LogClusterAmqpPublishersBlocked")]);
+        await nodes.Nodes[0].KillAsync();
+        await publishing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
     }
 
     [HelmFact]

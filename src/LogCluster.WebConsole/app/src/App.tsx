@@ -1,10 +1,11 @@
 import { useQuery } from "@tanstack/react-query";
-import { ArrowLeftRightIcon, GaugeIcon, KeyRoundIcon, LayersIcon, MailWarningIcon, SplitIcon, UsersIcon } from "lucide-react";
+import { ArrowLeftRightIcon, GaugeIcon, InboxIcon, KeyRoundIcon, LayersIcon, MailWarningIcon, SplitIcon, UsersIcon } from "lucide-react";
 import { useEffect, useRef } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
 import { useParameter } from "./address";
 import { type Schemas, api } from "./api";
 import { Access } from "./pages/Access";
+import { Amqp, AmqpQueue } from "./pages/Amqp";
 import { DeadLetters } from "./pages/DeadLetters";
 import { Exchange, Exchanges } from "./pages/Exchanges";
 import { Group } from "./pages/Group";
@@ -23,6 +24,7 @@ const sections = [
   ["/groups", "Groups", UsersIcon],
   ["/dead-letters", "Dead letters", MailWarningIcon],
   ["/exchanges", "Exchanges", SplitIcon],
+  ["/amqp", "AMQP", InboxIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
   ["/access", "Access", KeyRoundIcon],
 ] as const;
@@ -82,6 +84,8 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/dead-letters" component={DeadLetters} />
           <Route path="/exchanges" component={Exchanges} />
           <Route path="/exchanges/:name">{({ name }) => <Exchange name={name} />}</Route>
+          <Route path="/amqp" component={Amqp} />
+          <Route path="/amqp/queue" component={AmqpQueue} />
           <Route path="/transactions" component={Transactions} />
           <Route path="/access" component={Access} />
           <Route>

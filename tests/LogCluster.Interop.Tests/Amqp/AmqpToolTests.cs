@@ -1,0 +1,128 @@
+using System.Text.Json.Nodes;
+using RabbitMQ.Client;
+using RabbitMQ.Client.Events;
+
+namespace LogCluster.Interop.Amqp;
+
+/// <summary><c>logctl</c> on the queues of AMQP.</summary>
+public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
+{
+    [Fact]
+    public async Task A_queue_shows_its_figures_and_a_look_changes_nothing()
+    {
+        await using var client = await AmqpClient.ConnectAsync($"{node.Uri}/shop", factory => factory.ClientProvidedName = "till");
+        await client.DeclareAsync("orders");
+        await client.Channel.QueueBindAsync("orders", "amq.topic", "order.*");
+        await client.PublishAsync("orders", "held");
+        await client.PublishAsync("orders", "next");
+        await HoldOneAsync(client, "orders");
+
+        await UntilAsync("orders 1 1 1 shop.orders", "amqp queues --vhost shop", "queue", "ready", "unacked", "consumers", "topic");
+        await UntilAsync("orders; order.*", "amqp bindings --vhost shop", "key");
+        await UntilAsync("orders 1", "amqp consumers --vhost shop", "queue", "prefetch");
+        await UntilAsync("till", "amqp connections --vhost shop", "client");
+        await UntilAsync("held; next", "amqp peek orders --vhost shop", "value");
+        await UntilAsync("1", "search shop.orders --text next", "offset");
+        Assert.False((await client.Channel.BasicGetAsync("orders", autoAck: true))!.Redelivered);
+        await Wait.UntilAsync(async () =>
+        {
+            await client.PublishAsync("orders", "more");
+            return await ReadAsync("amqp queues --vhost shop", "publishRate") is not ("0" or "");
+        });
+    }
+
+    [Fact]
+    public async Task Verdicts_know_consumers_that_are_no_members_and_queues_that_only_delay()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.DeclareAsync("jobs");
+        await client.DeclareAsync("pause", new() { ["x-message-ttl"] = 3_600_000, ["x-dead-letter-exchange"] = "nowhere" });
+        var consumer = await HoldOneAsync(client, "jobs");
+        await UntilAsync("Healthy", "groups diagnose jobs", "verdict");
+
+        await client.PublishAsync("jobs", "never done");
+        await client.PublishAsync("pause", "later");
+        await UntilAsync("jobs Stuck; pause Waiting", "groups diagnose jobs pause", "group", "verdict");
+        await client.Channel.BasicCancelAsync(consumer);
+        await Wait.ForAsync(() => ReadAsync("groups diagnose jobs", "verdict"), verdict => verdict is "NoMembers" or "Stopped");
+    }
+
+    [Fact]
+    public async Task Messages_that_have_overtaken_others_are_no_lag()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.DeclareAsync("ranked", new() { ["x-max-priority"] = 5 });
+        await client.PublishAsync("ranked", "low");
+        await client.PublishAsync("ranked", "high", properties: new() { Priority = 5 });
+
+        Assert.Equal("high", await client.GetAsync("ranked"));
+        await UntilAsync("2 1", "groups diagnose ranked --partitions", "end", "lag");
+    }
+
+    [Fact]
+    public async Task A_dead_letter_is_traced_and_redriven_once_unless_it_was_purged()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.DeclareAsync("parked");
+        await client.Channel.QueueBindAsync("parked", "amq.fanout", "");
+        await client.DeclareAsync("mails", new() { ["x-dead-letter-exchange"] = "amq.fanout" });
+        foreach (var text in new[] { "purged", "poison" })
+        {
+            await client.Channel.QueuePurgeAsync("parked");
+            await client.PublishAsync("mails", text);
+            await client.Channel.BasicRejectAsync(
+                (await client.Channel.BasicGetAsync("mails", autoAck: false))!.DeliveryTag,
+                requeue: false
+            );
+            await Wait.UntilAsync(async () => await client.Channel.MessageCountAsync("parked") == 1);
+        }
+
+        Assert.Contains("Rejected", await Logctl("deadletters list").OutputAsync());
+        await Logctl("deadletters redrive parked --execute").RunAsync();
+        await Logctl("deadletters redrive parked --execute").RunAsync();
+
+        Assert.Equal("poison", await client.GetAsync("mails"));
+        Assert.Null(await client.GetAsync("mails"));
+        Assert.Matches("parked:0:1 failed.*mails:0:2 redriven", await ReadAsync("trace mails:0:1", "record", "event"));
+    }
+
+    [Fact]
+    public async Task A_delayed_exchange_names_the_topic_of_its_pending_messages()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.Channel.ExchangeDeclareAsync(
+            "later",
+            "x-delayed-message",
+            arguments: new Dictionary<string, object?> { ["x-delayed-type"] = "direct" }
+        );
+        await client.Channel.BasicPublishAsync(
+            "later",
+            "reminder",
+            mandatory: false,
+            new BasicProperties { Headers = new Dictionary<string, object?> { ["x-delay"] = 3_600_000 } },
+            default(ReadOnlyMemory<byte>)
+        );
+
+        Assert.Contains("later later-delayed", await ReadAsync("amqp exchanges", "exchange", "topic"));
+        Assert.DoesNotContain("later", await ReadAsync("amqp queues", "queue"));
+        await UntilAsync("reminder", "exchanges pending later-delayed", "key");
+    }
+
+    private static async Task<string> HoldOneAsync(AmqpClient client, string queue)
+    {
+        await client.Channel.BasicQosAsync(prefetchSize: 0, prefetchCount: 1, global: false);
+        return await client.Channel.BasicConsumeAsync(queue, autoAck: false, new AsyncEventingBasicConsumer(client.Channel));
+    }
+
+    private Tool Logctl(string command) => new(Executables.Logctl, ["-b", node.Bootstrap, .. command.Split(' ')]);
+
+    private async Task<string> ReadAsync(string command, params string[] columns)
+    {
+        var (_, output, errors) = await Logctl($"{command} -o json").TryAsync();
+        Assert.True(output.Length > 0, errors);
+        return ApiClient.Columns(JsonNode.Parse(output), columns);
+    }
+
+    private Task<string> UntilAsync(string expected, string command, params string[] columns) =>
+        Wait.ForAsync(() => ReadAsync(command, columns), seen => seen == expected, goal: $"{command}: {expected}");
+}
