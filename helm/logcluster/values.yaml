@@ -126,6 +126,14 @@ console:
   # The host names under which browsers open it, such as that of your Ingress.
   hosts: []
 
+amqp:
+  # The name of the listener whose TLS and users RabbitMQ's clients get, at the Service NAME-amqp on port 5672, or 5671 with TLS. Empty for no AMQP.
+  listener: ""
+  # Also serves RabbitMQ's management API there, on port 15672, or 15671 with TLS.
+  management: false
+  # The type of that Service: ClusterIP, NodePort or LoadBalancer.
+  service: ClusterIP
+
 networkPolicy:
   # Allows connections to the nodes only from each other, and from the peers below.
   enabled: false

@@ -9,6 +9,8 @@ public static class LogClusterBuilderExtensions
 {
     private const int PrimaryPort = 9092;
     private const int InternalPort = 19092;
+    private const int AmqpPort = 5672;
+    private const int ManagementPort = 15672;
 
     /// <summary>
     /// Adds a container with one node, without TLS or logins. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
@@ -73,6 +75,27 @@ public static class LogClusterBuilderExtensions
             }
         );
         return builder;
+    }
+
+    /// <summary>Also serves RabbitMQ's clients, and its management API on the endpoint <c>management</c>. Call it once.</summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="name">The name of the new resource, and of its connection string.</param>
+    /// <param name="port">The port on the host; null for a free one.</param>
+    /// <returns>A resource that projects can reference in the place of RabbitMQ.</returns>
+    public static IResourceBuilder<LogClusterAmqpResource> AddAmqp(
+        this IResourceBuilder<LogClusterResource> builder,
+        [ResourceName] string name,
+        int? port = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        var node = builder.Resource;
+        builder
+            .WithEndpoint(port, AmqpPort, name: LogClusterAmqpResource.EndpointName)
+            .WithHttpEndpoint(targetPort: ManagementPort, name: "management")
+            .WithEnvironment("LOGCLUSTER_AMQP_LISTENERS", $"PLAINTEXT://:{Text(AmqpPort)}")
+            .WithEnvironment("LOGCLUSTER_AMQP_MANAGEMENT_LISTENER", $"0.0.0.0:{Text(ManagementPort)}");
+        return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node)).WithHealthCheck($"{node.Name}_check");
     }
 
     /// <summary>Keeps the records between runs, in a named volume.</summary>

@@ -82,6 +82,7 @@ internal sealed class ClusterSetup
         {
             ["node.id"] = $"{node.Id}",
             ["listeners"] = listeners,
+            ["amqp.listeners"] = $"CLIENT://{node.ForAmqp.Address}",
             ["advertised.listeners"] = listeners,
             ["controller.quorum.voters"] = string.Join(',', all.Select(voter => $"{voter.Id}@{voter.ForControllers.Address}")),
         };
@@ -144,13 +145,24 @@ internal sealed class ClusterSetup
         };
         if (CaCertificatePem is not null)
             settings["ssl.ca.pem"] = CaCertificatePem;
-        if ((user ?? _options.SuperUser ?? _options.Users.Keys.FirstOrDefault()) is not { } name)
+        if (LoginOf(user) is not var (name, password))
             return settings;
-        if (!_options.Users.TryGetValue(name, out var password))
-            throw new ArgumentException($"{name} is not in TestClusterOptions.Users.", nameof(user));
         settings["sasl.mechanism"] = "SCRAM-SHA-512";
         settings["sasl.username"] = name;
         settings["sasl.password"] = password;
         return settings;
     }
+
+    public Uri AmqpUriOf(Machine node, string? user)
+    {
+        var (name, password) = LoginOf(user) ?? ("guest", "guest");
+        return new(
+            $"{(_options.UseTls ? "amqps" : "amqp")}://{Uri.EscapeDataString(name)}:{Uri.EscapeDataString(password)}@{node.ForAmqp.Address}"
+        );
+    }
+
+    private (string Name, string Password)? LoginOf(string? user) =>
+        (user ?? _options.SuperUser ?? _options.Users.Keys.FirstOrDefault()) is not { } name ? null
+        : _options.Users.TryGetValue(name, out var password) ? (name, password)
+        : throw new ArgumentException($"{name} is not in TestClusterOptions.Users.", nameof(user));
 }

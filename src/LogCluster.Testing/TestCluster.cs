@@ -84,6 +84,13 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="ArgumentException">There is no such user.</exception>
     public Dictionary<string, string> ClientConfig(string? user = null) => _setup.OfClient(BootstrapServers, user);
 
+    /// <summary>The address for RabbitMQ's clients, with the login. Any node serves any queue.</summary>
+    /// <param name="user">As for <see cref="ClientConfig"/>. A cluster without users takes guest.</param>
+    /// <param name="node">Null for the first node.</param>
+    /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
+    /// <exception cref="ArgumentException">There is no such user.</exception>
+    public Uri AmqpUri(string? user = null, TestNode? node = null) => _setup.AmqpUriOf((node ?? _nodes[0]).Machine, user);
+
     /// <summary>Creates a topic. Without this call, the first producer creates it with one partition.</summary>
     /// <param name="name">The name of the topic.</param>
     /// <param name="partitions">The number of its partitions.</param>

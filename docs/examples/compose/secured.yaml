@@ -10,6 +10,7 @@ x-node: &node
   environment:
     LOGCLUSTER_BOOTSTRAP: node1:9092,node2:9092,node3:9092
     LOGCLUSTER_COMMAND_CONFIG: secure/admin.properties
+    LOGCLUSTER_AMQP_LISTENERS: CLIENT://:5671 # RabbitMQ's clients get the same TLS and users
 services:
   init:
     <<: *node

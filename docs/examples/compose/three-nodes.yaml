@@ -1,4 +1,5 @@
 # Clients connect to localhost:9092, 9093 and 9094 from the host, and to port 19092 of the nodes from other services.
+# RabbitMQ's clients connect to any of localhost:5672, 5673 and 5674, and to port 5672 of the nodes.
 name: logcluster-three-nodes
 x-settings: &settings
   LOGCLUSTER_LISTENERS: HOST://:9092,PLAINTEXT://:19092,CONTROLLER://:19093
@@ -6,13 +7,14 @@ x-settings: &settings
   LOGCLUSTER_CONTROLLER_LISTENER_NAMES: CONTROLLER
   LOGCLUSTER_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS: node1:19093,node2:19093,node3:19093
   LOGCLUSTER_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE: "true"
+  LOGCLUSTER_AMQP_LISTENERS: PLAINTEXT://:5672
   LOGCLUSTER_DEFAULT_REPLICATION_FACTOR: 3
   LOGCLUSTER_MIN_INSYNC_REPLICAS: 2
   LOGCLUSTER_BOOTSTRAP: localhost:19092 # for logctl in these containers
 services:
   node1:
     image: ${IMAGE:-logcluster:0.1.0}
-    ports: ["127.0.0.1:9092:9092"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672"]
     volumes: ["node1:/var/lib/logcluster"]
     environment:
       <<: *settings
@@ -20,7 +22,7 @@ services:
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node1:19092,CONTROLLER://node1:19093
   node2:
     image: ${IMAGE:-logcluster:0.1.0}
-    ports: ["127.0.0.1:9093:9092"]
+    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672"]
     volumes: ["node2:/var/lib/logcluster"]
     environment:
       <<: *settings
@@ -28,7 +30,7 @@ services:
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9093,PLAINTEXT://node2:19092,CONTROLLER://node2:19093
   node3:
     image: ${IMAGE:-logcluster:0.1.0}
-    ports: ["127.0.0.1:9094:9092"]
+    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672"]
     volumes: ["node3:/var/lib/logcluster"]
     environment:
       <<: *settings

@@ -178,6 +178,13 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $_ := set $own "logcluster.console.listener" (print $scheme (ternary "127.0.0.1:9292" "0.0.0.0:9292" (empty $root.Values.console.service))) -}}
 {{- $_ := set $own "logcluster.console.hosts" (include "logcluster.consoleHosts" $root) -}}
 {{- end -}}
+{{- with and $isBroker (include "logcluster.amqp" $root | fromYaml) -}}
+{{- $_ := set $own "amqp.listeners" (printf "%s://:%v" (upper $root.Values.amqp.listener) .ports.amqp) -}}
+{{- if .ports.management -}}
+{{- $_ := set $own "amqp.management.listener" (printf "%s0.0.0.0:%v" (ternary "" "https://" (not .tls)) .ports.management) -}}
+{{- $_ := set $own "logcluster.console.hosts" (prepend .hosts (include "logcluster.consoleHosts" $root) | join ",") -}}
+{{- end -}}
+{{- end -}}
 {{- $own = merge $own (include "logcluster.securityProperties" (list $root $isBroker) | fromYaml) -}}
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}
 {{- $_ := set $own "controller.quorum.auto.join.enable" "true" -}}

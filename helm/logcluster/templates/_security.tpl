@@ -32,6 +32,19 @@
 {{- concat (list $service (print $service "." .Release.Namespace)) .Values.console.hosts | join "," -}}
 {{- end }}
 
+{{/* Whether AMQP has TLS, with its ports and its names, as YAML; empty without AMQP. */}}
+{{- define "logcluster.amqp" -}}
+{{- range .Values.listeners -}}
+{{- if eq .name (($.Values.amqp).listener | default "") -}}
+{{- $ports := dict "amqp" (ternary 5672 5671 (not .tls)) -}}
+{{- if $.Values.amqp.management }}{{ $_ := set $ports "management" (add $ports.amqp 10000) }}{{ end -}}
+{{- $service := print (include "logcluster.name" $) "-amqp" -}}
+{{- $qualified := print $service "." $.Release.Namespace -}}
+{{- dict "tls" .tls "ports" $ports "hosts" (list $service $qualified (print $qualified ".svc")) | toYaml -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The common name in that certificate. */}}
 {{- define "logcluster.commonName" -}}
 {{- printf "%s-nodes.%s" (include "logcluster.name" .) .Release.Namespace | trunc 64 -}}

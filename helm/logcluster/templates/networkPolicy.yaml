@@ -14,6 +14,9 @@ spec:
         - {port: {{ .port }}}
         {{- end }}
         - {port: 9464}
+        {{- range (include "logcluster.amqp" . | fromYaml).ports }}
+        - {port: {{ . }}}
+        {{- end }}
         {{- if (.Values.console).service }}
         - {port: 9292}
         {{- end }}

@@ -27,6 +27,9 @@
 {{- if and ($.Values.console).enabled (or (eq .name "console") (eq (int .port) 9292)) }}
 {{- fail (printf "Listener %s needs another name or port: the console has the name console and the port 9292." .name) }}
 {{- end }}
+{{- if and ($.Values.amqp).listener (or (eq .name "amqp") (has (int .port) (list 5671 5672 15671 15672))) }}
+{{- fail (printf "Listener %s needs another name or port: AMQP has the name amqp and RabbitMQ's ports." .name) }}
+{{- end }}
 {{- if has (int .port) (list 9091 9093 9464) }}
 {{- fail (printf "Listener %s cannot have the port %v: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
 {{- end }}
@@ -182,4 +185,7 @@
 {{- if and $isSecret (not (contains "${env:" (toString $value))) }}
 {{- fail (printf "config has the secret %s, which would stand in a ConfigMap. Take it from a Secret with env, and write ${env:NAME} here." $key) }}
 {{- end }}
+{{- end }}
+{{- if and (or (.Values.amqp).listener (.Values.amqp).management) (not (include "logcluster.amqp" .)) }}
+{{- fail "amqp.listener must be the name of one of the listeners." }}
 {{- end }}

@@ -20,6 +20,9 @@
 {{- if include "logcluster.consoleHasTls" . }}
 {{- $hosts = concat $hosts (include "logcluster.consoleHosts" . | splitList ",") }}
 {{- end }}
+{{- with include "logcluster.amqp" . | fromYaml }}
+{{- if .tls }}{{ $hosts = concat $hosts .hosts }}{{ end }}
+{{- end }}
 {{- $names := list }}
 {{- $addresses := list }}
 {{- range uniq $hosts }}

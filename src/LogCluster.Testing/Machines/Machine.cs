@@ -18,6 +18,8 @@ internal sealed class Machine(int id, WallClock clock) : IDisposable
 
     public ReservedPort ForClients { get; } = new(Sockets);
 
+    public ReservedPort ForAmqp { get; } = new(Sockets);
+
     public ReservedPort ForBrokers { get; } = new(Sockets);
 
     public ReservedPort ForControllers { get; } = new(Sockets);
@@ -27,7 +29,7 @@ internal sealed class Machine(int id, WallClock clock) : IDisposable
 
     public bool IsCutOff => _isCutOff;
 
-    private ReservedPort[] Ports => [ForClients, ForBrokers, ForControllers];
+    private ReservedPort[] Ports => [ForClients, ForAmqp, ForBrokers, ForControllers];
 
     public ReservedPort? Find(PeerAddress address) => Array.Find(Ports, port => port.Address == address);
 

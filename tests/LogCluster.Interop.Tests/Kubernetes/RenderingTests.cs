@@ -121,6 +121,21 @@ public sealed class RenderingTests
         Assert.Equal(services, objects.Count(one => one.Name == "mine-console"));
     }
 
+    [HelmTheory]
+    [InlineData("false", 5672, "0.0.0.0:15672")]
+    [InlineData("true", 5671, "https://0.0.0.0:15671")]
+    public async Task AMQP_takes_the_TLS_of_its_listener_and_passes_the_network_policy(string tls, int port, string management)
+    {
+        var objects = await RenderAsync(
+            $"listeners[0].name=apps,listeners[0].port=9092,listeners[0].type=internal,listeners[0].tls={tls},"
+                + "tls.secret=own,amqp.listener=apps,amqp.management=true,networkPolicy.enabled=true"
+        );
+        Assert.Contains(objects, one => one.Text.Contains($"amqp.listeners=APPS://:{port}", StringComparison.Ordinal));
+        Assert.Contains(objects, one => one.Text.Contains($"amqp.management.listener={management}", StringComparison.Ordinal));
+        Assert.Contains($"port: {port}", objects.Single(one => one.Name == "mine-amqp").Text, StringComparison.Ordinal);
+        Assert.Contains($"port: 1{port}", objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
+    }
+
     [HelmFact]
     public async Task The_certificate_of_an_issuer_names_the_console_and_keeps_the_key_by_which_nodes_know_each_other()
     {
