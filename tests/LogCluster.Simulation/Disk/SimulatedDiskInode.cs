@@ -25,6 +25,7 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
     private byte[] _content = [];
     private byte[] _durable = [];
     private int _length;
+    private int _durableLength;
 
     public long Length => _length;
 
@@ -53,10 +54,17 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
         Resize(ref _content, ref _length, (int)length);
     }
 
+    /// <summary>Copies only the changed ranges, because a journal has megabytes and is flushed for each write.</summary>
     public void Flush()
     {
+        Resize(ref _durable, ref _durableLength, _length);
+        foreach (var (offset, bytes) in _unflushed.Where(change => change.Offset < _length))
+        {
+            var range = (int)offset..(int)Math.Min(offset + (bytes?.Length ?? _length), _length);
+            _content.AsSpan(range).CopyTo(_durable.AsSpan(range));
+        }
+
         _unflushed.Clear();
-        _durable = _content.AsSpan(0, _length).ToArray();
     }
 
     public override void FlushAll() => Flush();
@@ -72,13 +80,13 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
     public void Corrupt(long offset, byte mask)
     {
         _content[offset] ^= mask;
-        if (offset < _durable.Length)
+        if (offset < _durableLength)
             _durable[offset] ^= mask;
     }
 
     public override void LosePower(Random random)
     {
-        var length = _durable.Length;
+        var length = _durableLength;
         var percentKept = random.Next(4) switch
         {
             0 => 0,
@@ -106,7 +114,7 @@ internal sealed class SimulatedDiskFile : SimulatedDiskInode
         _unflushed.Clear();
         _durable = _durable.AsSpan(0, length).ToArray();
         _content = [.. _durable];
-        _length = length;
+        _length = _durableLength = length;
     }
 
     private static void Apply(ref byte[] content, ref int length, long offset, ReadOnlySpan<byte> source)
