@@ -55,6 +55,38 @@ public sealed class AmqpRoutingTests : IDisposable
         });
 
     [Fact]
+    [Trait("Category", "Long")]
+    public void A_hundred_thousand_bindings_route_after_a_restart_and_go_with_their_queue()
+    {
+        const int ChannelCount = 100;
+        string[] exchanges = ["amq.direct", "amq.topic", "amq.headers"];
+        _broker.RunAmqp(async first =>
+        {
+            await first.DeclareAsync("jobs");
+            await Task.WhenAll(
+                Enumerable
+                    .Range(0, ChannelCount)
+                    .Select(async start =>
+                    {
+                        var channel = await first.Client.OpenAsync();
+                        for (var i = start; i < 100_000; i += ChannelCount)
+                            await channel.BindAsync("jobs", exchanges[i % 3], $"user.{i}", new() { ["user"] = i });
+                    })
+            );
+        });
+        _broker.Stop();
+        _broker.Start();
+        _broker.RunAmqp(async channel =>
+        {
+            foreach (var i in Enumerable.Range(99_997, 6))
+                await channel.PublishAsync(exchanges[i % 3], $"user.{i}", $"{i}", new() { ["headers"] = new Table { ["user"] = i } });
+            Assert.Equal(["99997", "99998", "99999"], await channel.DrainAsync("jobs"));
+            await channel.CallAsync("queue.delete", "jobs");
+            Assert.InRange(_broker.Node.Budgets!.AmqpObjects.UsedBytes, 1, 20_000);
+        });
+    }
+
+    [Fact]
     public void Many_ways_and_a_cycle_give_one_copy_and_the_alternate_exchange_gets_the_rest() =>
         _broker.RunAmqp(async channel =>
         {
