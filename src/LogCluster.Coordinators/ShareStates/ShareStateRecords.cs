@@ -71,14 +71,14 @@ internal static class ShareStateRecords
     private static ShareState StateOf(ShareSnapshotValue value) =>
         new(value.StateEpoch, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
-            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes.ToArray()),
             Ranges = value.StateBatches.ConvertAll(StateRange.From),
         };
 
     private static ShareState ChangeOf(ShareUpdateValue value) =>
         new(StateEpoch: -1, value.LeaderEpoch, value.StartOffset, value.DeliveryCompleteCount)
         {
-            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes.ToArray()),
             Ranges = value.StateBatches.ConvertAll(StateRange.From),
         };
 

@@ -139,7 +139,7 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
     {
         var change = new ShareState(data.StateEpoch, data.LeaderEpoch, data.StartOffset, data.DeliveryCompleteCount)
         {
-            Notes = VersionPrefix.Decode<QueueNotes>(data.Notes),
+            Notes = VersionPrefix.Decode<QueueNotes>(data.Notes.ToArray()),
             Ranges = data.StateBatches.ConvertAll(StateRange.From),
         };
         return new() { Partition = data.Partition, ErrorCode = await target.WriteAsync(key, change) };

@@ -83,7 +83,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
                     result.ErrorCode,
                     new ShareState(result.StateEpoch, leaderEpoch, result.StartOffset, -1)
                     {
-                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes),
+                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes.ToArray()),
                         Ranges = result.StateBatches.ConvertAll(StateRange.From),
                     }
                 );
@@ -125,7 +125,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
                     result.ErrorCode,
                     new ShareState(result.StateEpoch, result.LeaderEpoch, result.StartOffset, result.DeliveryCompleteCount)
                     {
-                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes),
+                        Notes = VersionPrefix.Decode<QueueNotes>(result.Notes.ToArray()),
                     }
                 );
             },

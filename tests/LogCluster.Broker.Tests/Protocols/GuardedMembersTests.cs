@@ -33,13 +33,13 @@ public sealed class GuardedMembersTests
         ["SharePartitionTable"] = [],
         ["ProduceRouter"] = ["WriteAsync"],
         ["TopicService"] = ["CreateAsync", "DeleteAsync"],
-        ["InternalProducer"] = [],
+        ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
     };
 
     [Theory]
     [InlineData(typeof(ApiTable))]
-    [InlineData(typeof(AmqpNode), "Partition", "PartitionLog", "ProduceRouter", "SharePartition", "SharePartitionTable")]
+    [InlineData(typeof(AmqpNode), "Partition", "PartitionLog", "PartitionReads", "ProduceRouter", "SharePartition", "SharePartitionTable")]
     public void A_protocol_touches_no_records_past_the_services(Type ofProtocol, params string[] guardedByItself)
     {
         var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
