@@ -62,7 +62,11 @@ public sealed class AmqpNode : ILinkReceiver
         _leadership.Apply(image, touched);
         _links.FollowMetadata();
         if (!_node.IsLive(_node.Self))
+        {
             _gateway.Topology.OnFenced();
+            _gateway.Connections.All.ForEach(open => open.PostFenced());
+        }
+
         if (_isRunning || image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
             return;
         _isRunning = true;

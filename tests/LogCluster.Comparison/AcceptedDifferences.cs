@@ -193,6 +193,7 @@ internal static class AcceptedDifferences
         .. from key in new[] { "max.records.per.second", "ordering", "record.ttl.", "retry.backoff." }
         select new Rule(ApiKey.DescribeConfigs, "", $"[share.{key}", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "[consumption.", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "[amqp.", OwnConfig),
         new(ApiKey.FindCoordinator, "a coordinator of", "ErrorMessage", OwnMessage),
         new(ApiKey.ShareGroupHeartbeat, "", "ErrorMessage", OwnWords),
         new(ApiKey.ShareGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),

@@ -101,7 +101,7 @@ public static class MigrationCheck
         var settings = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy", AmqpQueueKey);
         // One line speaks for all topics of AMQP.
         var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).Append(AmqpTopology);
-        var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic);
+        var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
         List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
         foreach (var group in (await admin.Groups.ListAsync()).Select(group => ResourceName.Group(group.Group)))
         {

@@ -42,6 +42,7 @@ internal sealed class Attachment : ILinkReceiver
         _session = session;
         _id = session.Node.NewId();
         session.Gateway.Addresses.Add(_id, this);
+        session.DependsOnNode = true;
         channel.Touch(this);
     }
 

@@ -14,7 +14,8 @@ namespace LogCluster.Amqp.Channels;
 /// <para>
 /// Each owner gets credit for all the room that a consumer has. Several owners may share that room, under a global prefetch or for a topic
 /// with several partitions. Deliveries that come too early then wait here, in the order of their arrival, so no owner starves. After a
-/// moment they go back to their queues, where other consumers can get them.
+/// moment they go back to their queues, where other consumers can get them. Their owners keep their places, and each in turn
+/// gets the next room alone.
 /// </para>
 /// </summary>
 internal sealed class ChannelConsumers(IChannel channel, Session session)
@@ -23,6 +24,9 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
     private const int UnlimitedRoom = 1 << 16;
 
     private const int EarlyMsMax = 500;
+
+    /// <summary>An owner has the room to itself for so long, because its queue may be empty by now.</summary>
+    private const int OfferMs = 100;
 
     /// <summary>How often consumers look for new partitions, in the topics that their queues do not own.</summary>
     private const int PartitionCheckMs = 5_000;
@@ -37,6 +41,10 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
     private readonly HashSet<Attachment> _touched = [];
     private readonly HashSet<ChannelConsumer> _needCredit = [];
     private readonly List<Arrival> _arrivals = [];
+
+    /// <summary>The feeds whose deliveries went back, in the order in which those had come.</summary>
+    private readonly List<Feed> _passedOver = [];
+    private (Feed? Feed, long EndMs) _offer;
     private int _lastConsumerId;
     private ulong _lastTag;
     private int _prefetch;
@@ -161,7 +169,13 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
 
         ForwardArrivals();
         while (_arrivals is [var early, ..] && Node.MonotonicMs - early.AtMs >= EarlyMsMax)
+        {
+            _passedOver.AddRange([
+                .. _arrivals.Select(arrival => arrival.Feed).Where(feed => feed.Attachment == early.Feed.Attachment).Except(_passedOver),
+            ]);
             early.Feed.Attachment.Renew();
+        }
+
         GrantCredit();
         if (_touched.Count == 0)
             return;
@@ -279,6 +293,7 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
         {
             feed.Attachment.Renew();
             feed.Attachment.Feeds.Remove(consumer.Id);
+            _passedOver.Remove(feed);
         }
     }
 
@@ -309,6 +324,7 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
             Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck);
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Standing = ConsumerStanding.Active;
+            _passedOver.Remove(feed);
             _needCredit.Add(consumer);
             bytes += message.Content.Length;
         }
@@ -362,11 +378,14 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
         );
         if (session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs)
             return;
+        var favoured = NextOffer();
         foreach (var consumer in _needCredit.Where(consumer => _byTag.GetValueOrDefault(consumer.Tag) == consumer))
         {
             var room = RoomOf(consumer);
             foreach (var feed in consumer.Feeds)
             {
+                if (favoured is not null && feed != favoured)
+                    continue;
                 var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
                 var count = feed.Forwarded.Count + room;
                 // A delivery alone changes no count, and causes no update while enough bytes are left.
@@ -377,7 +396,21 @@ internal sealed class ChannelConsumers(IChannel channel, Session session)
             }
         }
 
-        _needCredit.Clear();
+        if (favoured is null)
+            _needCredit.Clear();
+    }
+
+    /// <summary>The feed that alone gets credit now; null if all do.</summary>
+    private Feed? NextOffer()
+    {
+        if (_offer.Feed is { } offered && _offer.EndMs <= Node.MonotonicMs)
+            _passedOver.Remove(offered);
+        var next = _passedOver.Count == 0 ? null : _passedOver.Find(feed => RoomOf(feed.Consumer) > 0);
+        if (next != _offer.Feed)
+            _offer = (next, Node.MonotonicMs + OfferMs);
+        if (next is not null)
+            session.Alarm.WakeBy(_offer.EndMs);
+        return next;
     }
 
     /// <summary>A delivery that has come from its owner, and has not gone on to the client.</summary>

@@ -157,7 +157,7 @@ internal sealed class ChannelPublisher
         FindKeys(method.Key, headers);
         if (exchange is not null)
         {
-            _session.Topology.Route(exchange, _keys, method.Message.Properties, routed.Queues);
+            routed.IsDenied = _session.Topology.Route(exchange, _keys, method.Message.Properties, routed.Queues);
             return routed;
         }
 
@@ -224,7 +224,7 @@ internal sealed class ChannelPublisher
                     .EndWith(routed.Message, _session.Terms.FrameBytesMax);
         }
 
-        publication.EndPart(isTaken: true);
+        publication.EndPart(isTaken: routed is not { IsDenied: true, Queues: [] });
     }
 
     private async Task ReplyAsync(ReplyAddress address, Publication publication)
@@ -245,6 +245,9 @@ internal sealed class ChannelPublisher
     private sealed record Routed(AmqpMessage Message, AmqpExchange? Exchange, bool IsMandatory)
     {
         public List<AmqpQueue> Queues { get; } = [];
+
+        /// <summary>A binding would have taken it, but has lost its rights.</summary>
+        public bool IsDenied { get; set; }
 
         public List<ReplyAddress>? Replies { get; set; }
     }

@@ -63,6 +63,14 @@ internal readonly struct ExchangeMethods(Session session)
         current.RequireSame("auto_delete", method.AutoDelete, current.Record.IsAutoDelete);
         current.RequireSame("internal", method.Internal, current.Record.IsInternal);
         current.RequireSame(AmqpExchange.AlternateArgument, method.Arguments);
+        // As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.
+        if (
+            current.Alternate is { } other
+            && session.Topology.FindExchange(session.VirtualHost, other) is { } alternate
+            && !current.Owner.MayRoute(session.Node.Authorizer, current, alternate)
+            && new RouteOwner(session.Rights.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
+        )
+            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Rights.AsOwner });
     }
 
     public async Task DeleteAsync(ClientMethod.DeleteExchange method)

@@ -168,6 +168,7 @@ internal sealed class QueueMethods(Session session)
         var image = Node.Image;
         var existing = new QueueArguments(method.Arguments).Topic;
         var isTemporary = method.Exclusive || (method.AutoDelete && !method.Durable);
+        session.DependsOnNode |= isTemporary;
         var record = new QueueRecord
         {
             VirtualHost = session.VirtualHost,

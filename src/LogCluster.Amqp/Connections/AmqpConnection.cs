@@ -75,6 +75,13 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         return facts.Task;
     }
 
+    public void PostFenced() =>
+        _session.Strand.Post(() =>
+        {
+            if (_session.DependsOnNode)
+                Close(new(ReplyCode.ConnectionForced, "the cluster has taken this node for dead"));
+        });
+
     public void PostDisconnected() =>
         _session.Strand.Post(() =>
         {

@@ -235,7 +235,7 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
                 break;
         }
 
-        var pauseMs = Node.Queues.Services.Producer.Owners.ChargeProduced(route.Owner, writtenBytes);
+        var pauseMs = Node.Queues.Services.Producer.Owners.ChargeProduced(route.Payer, writtenBytes);
         _routeAtMs = Math.Max(_routeAtMs, Node.MonotonicMs + pauseMs);
         // The queue may have more messages to give up.
         if (readBytes > 0)

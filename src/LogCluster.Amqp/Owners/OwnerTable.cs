@@ -130,7 +130,7 @@ internal sealed class OwnerTable(
     {
         var priorityMax = new QueueArguments(queue.Arguments).PriorityMax;
         if (queue.IsInMemory)
-            return new MemoryStore(priorityMax, node);
+            return new MemoryStore(priorityMax, UserShares.UserOf(queue.Record.Owner), node);
         // The loops of a share partition stay on the context that starts them, which must not be the strand of a connection.
         var caller = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(node.Loop);

@@ -44,6 +44,9 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
 
     public int ConsumerCount => _turns.Count;
 
+    /// <summary>The last dispatch has met a hold, whose end wakes nothing.</summary>
+    public bool WasHeld { get; private set; }
+
     public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
 
     /// <summary>The channels whose settlements are not being stored yet.</summary>
@@ -92,6 +95,9 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
     /// <summary>Delivers some messages. False if there was nothing to do.</summary>
     public bool Dispatch()
     {
+        WasHeld = store.IsHeld;
+        if (WasHeld)
+            return _hasWaitingConsumer = false;
         var (count, bytes) = _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes);
         if (count > 0)
             store.Take(count, bytes, _taken);
@@ -131,7 +137,8 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
     {
         if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
             return true;
-        store.Take(1, long.MaxValue, _taken);
+        if (!store.IsHeld)
+            store.Take(1, long.MaxValue, _taken);
         StoredMessage? first = _taken is [var only] ? only : null;
         _taken.Clear();
         limits.OnHeadChanged();

@@ -25,6 +25,7 @@ internal sealed class QueueOwner
     private const int ReconnectMs = 10_000;
 
     private const int DeletionRetryMs = 1_000;
+    private const int HoldCheckMs = 1_000;
 
     private readonly AmqpQueue _queue;
     private readonly IQueueStore _store;
@@ -196,6 +197,8 @@ internal sealed class QueueOwner
         await FollowConsumersAsync(graceMs: ReconnectMs);
         await AnswerAsync();
         dueMs = Math.Min(Math.Min(dueMs, _forwarder.RunTurn()), _limits.DueMs);
+        if (_core.WasHeld)
+            dueMs = Math.Min(dueMs, _node.MonotonicMs + HoldCheckMs);
         StoreWhenDue();
         dueMs = Math.Min(dueMs, Math.Min(_store.Maintain(), DeleteAtMs));
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));

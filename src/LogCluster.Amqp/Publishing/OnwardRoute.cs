@@ -14,8 +14,10 @@ namespace LogCluster.Amqp.Publishing;
 internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, TopologyCopy topology, AmqpContext node)
 {
     /// <summary>Null if the messages go with the rights of the node.</summary>
-    public Sender? Owner { get; } =
-        terms.DeadLetterOwner.Length == 0 ? null : new(Caller.TryParse(terms.DeadLetterOwner)!, AmqpContext.ClientId, "AMQP dead letters");
+    private Sender? Owner { get; } = SenderOf(terms.DeadLetterOwner);
+
+    /// <summary>The copies count in its quota.</summary>
+    public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
 
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : terms.DeadLetterExchange;
 
@@ -33,8 +35,12 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, Topology
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.FitIntoFrame)
             return (targets, null);
-        if (entries is [AmqpExchange exchange])
-            topology.Route(exchange, message.ListKeys(), message.Properties, targets);
+        if (
+            entries is [AmqpExchange exchange]
+            && topology.Route(exchange, message.ListKeys(), message.Properties, targets)
+            && targets is []
+        )
+            return (targets, $"the maker of their way from {exchange} may no longer use it");
         targets.AddRange(entries.OfType<AmqpQueue>());
         var circle = DeadLetters.QueuesOfCircle(message);
         targets.RemoveAll(target => circle.Contains(target.Name));
@@ -43,6 +49,9 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, Topology
 
     /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
     public string? FindDenial() => FindDenial(EntriesOf(terms.DeadLetterKey is { } key ? [key] : []));
+
+    private static Sender? SenderOf(string caller) =>
+        caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");
 
     private string? FindDenial(List<Destination> entries) =>
         Owner is null

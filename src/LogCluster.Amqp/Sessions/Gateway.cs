@@ -22,6 +22,9 @@ internal interface IOpenConnection
 {
     void PostClose(AmqpException reason);
 
+    /// <summary>Closes it if it has lost something with the fencing of this node, so that its client sets that up again.</summary>
+    void PostFenced();
+
     /// <summary>Null if it is closing, or belongs to a call of the management API.</summary>
     Task<SurveyResult.ConnectionFacts?> DescribeAsync();
 }

@@ -71,6 +71,9 @@ internal sealed class Session
     /// <summary>It closes because the node stops.</summary>
     public bool IsForced { get; set; }
 
+    /// <summary>It has consumed, or declared a temporary queue. The cluster ends both when it fences this node.</summary>
+    public bool DependsOnNode { get; set; }
+
     /// <summary>Counts channels, consumers and attachments in the node's budget. Throws if there is no room for more.</summary>
     public void CountObjects(int change)
     {

@@ -13,6 +13,9 @@ internal interface IQueueStore
     /// <summary>Channels may hold messages that a former owner has delivered.</summary>
     bool HadOwner { get; }
 
+    /// <summary>An operator holds the group of the queue, so consumers get nothing.</summary>
+    bool IsHeld { get; }
+
     /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
     int LeaderEpoch { get; }
 

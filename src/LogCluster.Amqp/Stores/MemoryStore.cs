@@ -1,6 +1,7 @@
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
@@ -10,7 +11,7 @@ namespace LogCluster.Amqp.Stores;
 /// A temporary queue. It may grow as large as the memory that it leaves free in the node's budget, so one whose consumer is stuck does not
 /// crowd out the others.
 /// </summary>
-internal sealed class MemoryStore(int priorityMax, AmqpContext node) : IQueueStore
+internal sealed class MemoryStore(int priorityMax, Principal? user, AmqpContext node) : IQueueStore
 {
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpTemporary);
     private readonly Dictionary<long, StoredMessage> _messages = [];
@@ -24,6 +25,8 @@ internal sealed class MemoryStore(int priorityMax, AmqpContext node) : IQueueSto
 
     public bool HadOwner => false;
 
+    public bool IsHeld => false;
+
     /// <summary>At random, because a store that replaces a failed one counts from 0 again.</summary>
     public int LeaderEpoch { get; } = node.NewNumber();
 
@@ -33,7 +36,8 @@ internal sealed class MemoryStore(int priorityMax, AmqpContext node) : IQueueSto
 
     public bool TryAppend(AmqpMessage message)
     {
-        if (_memory.Bytes + message.MemoryBytes > node.Budgets.AmqpTemporary.FreeBytes)
+        var freeBytes = node.Budgets.AmqpTemporary.FreeBytes - message.MemoryBytes;
+        if (_memory.Bytes > freeBytes || !node.TemporaryShares.HasRoom(user, freeBytes))
             return false;
         _messages.Add(_order.EndOffset, new(_order.EndOffset, IsRedelivered: false, node.Runtime.WallClockMs, message));
         _order.Add(_order.EndOffset, message.Properties.Priority);
@@ -104,11 +108,12 @@ internal sealed class MemoryStore(int priorityMax, AmqpContext node) : IQueueSto
         return long.MaxValue;
     }
 
-    public void Close() => _memory.Set(0);
+    public void Close() => Charge(-_messageBytes);
 
     private void Charge(long change)
     {
         _messageBytes += change;
+        node.TemporaryShares.Add(user, change);
         _memory.Set(_messageBytes == 0 ? 0 : _messageBytes + _order.MemoryBytes);
     }
 }

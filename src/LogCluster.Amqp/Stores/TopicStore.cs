@@ -22,6 +22,8 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
 
     public bool IsClosed => share.IsClosed;
 
+    public bool IsHeld => share.Group.Settings.IsHeld;
+
     public bool HadOwner => share.InheritedEndOffset >= 0;
 
     /// <summary>After a failed open: another load would fail too.</summary>
@@ -53,7 +55,8 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
         return share.WaitUntilLoadedAsync();
     }
 
-    public OwnerNotes ReadNotes() => VersionPrefix.Decode<OwnerNotes>(share.BorrowerNotes) ?? new();
+    public OwnerNotes ReadNotes() =>
+        share.BorrowerNotes.IsEmpty ? new() : VersionPrefix.DecodeRecord<OwnerNotes>(share.BorrowerNotes, out _);
 
     /// <inheritdoc cref="SharePartition.SetUse"/>
     public void SetUse(bool isConsumed, bool isForDelays) => share.SetUse((isConsumed, isForDelays));

@@ -24,6 +24,9 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
     /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
     public abstract Resource Guarded { get; }
 
+    /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
+    public abstract string Declarer { get; }
+
     /// <summary>An estimate of what it costs a node, with the leader's second copy.</summary>
     public virtual long MemoryBytes => 1_000 + (2L * arguments.Length) + (8L * name.Length);
 
@@ -38,6 +41,8 @@ internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.I
     public const string AlternateArgument = "alternate-exchange";
 
     public ExchangeRecord Record => record;
+
+    public override string Declarer => record.Owner;
 
     public override Resource Guarded => Resource.Topic(record.Resource);
 
@@ -71,6 +76,8 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 
     public QueueTerms Terms { get; private set; } = new(record, policy: null);
+
+    public override string Declarer => record.Owner;
 
     public override Resource Guarded => Resource.Topic(IsInMemory ? record.Resource : record.Topic);
 

@@ -163,6 +163,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             ("retention.ms", "-1"),
             ("retention.bytes", "-1"),
             ("flush.policy", "group"),
+            // A TTL counts from the arrival, whatever time a producer of Kafka has set.
+            ("message.timestamp.type", "LogAppendTime"),
             ("min.insync.replicas", $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}"),
             ("unclean.leader.election.enable", "false"),
             ("max.message.bytes", $"{AmqpMessage.BodyBytesMax + (1 << 20)}"),

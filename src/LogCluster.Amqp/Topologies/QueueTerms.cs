@@ -37,7 +37,9 @@ internal sealed class QueueTerms
             DeliveryLimit = First(DeliveryLimitKey) is null ? DefaultDeliveryLimit : Limit(DeliveryLimitKey);
         DeadLetterExchange = First(ExchangeKey)?.Text;
         DeadLetterKey = First(RoutingKey)?.Text;
-        DeadLetterOwner = Argument(ExchangeKey) is null && policy is not null ? policy.Record.Owner : queue.Owner;
+        // Through the default exchange and without a key, publishers choose the queue. An administrator's rights would reach every one.
+        var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
+        DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
 
         Field? Argument(string key) => arguments.Table.Find($"x-{key}");
 

@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Links;
+using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Node.Authorization;
@@ -31,6 +32,8 @@ internal sealed class Topology
     public int Count => _destinations.Count + _bindings.Count;
 
     public long MemoryBytes { get; private set; }
+
+    public UserShares Shares { get; } = new();
 
     public IEnumerable<AmqpExchange> Exchanges => _exchanges.Values;
 
@@ -97,11 +100,13 @@ internal sealed class Topology
     }
 
     /// <summary>Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end.</summary>
-    public void Route(AmqpExchange first, List<string> keys, MessageProperties properties, Authorizer authorizer, List<AmqpQueue> queues)
+    /// <returns>Whether a way was closed because its maker has lost a right.</returns>
+    public bool Route(AmqpExchange first, List<string> keys, MessageProperties properties, Authorizer authorizer, List<AmqpQueue> queues)
     {
         HashSet<Destination> visited = [first];
         List<AmqpExchange> exchanges = [first];
         List<AmqpBinding> matches = [];
+        var isDenied = false;
         for (var i = 0; i < exchanges.Count; i++)
         {
             var exchange = exchanges[i];
@@ -121,10 +126,18 @@ internal sealed class Topology
                 TryVisit(exchange, FindExchange(exchange.VirtualHost, alternate), exchange.Owner);
         }
 
+        return isDenied;
+
         bool TryVisit(AmqpExchange source, Destination? target, RouteOwner owner)
         {
-            if (target is null or AmqpQueue { Phase: not QueuePhase.Ready } || !owner.MayRoute(authorizer, source, target))
+            if (target is null or AmqpQueue { Phase: not QueuePhase.Ready })
                 return false;
+            if (!owner.MayRoute(authorizer, source, target))
+            {
+                isDenied = true;
+                return false;
+            }
+
             if (!visited.Add(target))
                 return true;
             if (target is AmqpQueue queue)
@@ -150,8 +163,14 @@ internal sealed class Topology
         where T : Destination
     {
         _destinations[destination.Id] = byName[(destination.VirtualHost, destination.Name)] = destination;
-        MemoryBytes += destination.MemoryBytes;
+        Charge(destination.Declarer, destination.MemoryBytes);
         ChoosePolicy(destination);
+    }
+
+    private void Charge(string owner, long bytes)
+    {
+        MemoryBytes += bytes;
+        Shares.Add(UserShares.UserOf(owner), bytes);
     }
 
     private void ChoosePolicy(Destination destination)
@@ -165,7 +184,7 @@ internal sealed class Topology
         _policies.Add(policy.Record.Id, policy);
         foreach (var destination in _destinations.Values.Where(policy.Claims))
             destination.Follow(policy);
-        MemoryBytes += policy.MemoryBytes;
+        Charge(policy.Record.Owner, policy.MemoryBytes);
         PolicyChanges++;
     }
 
@@ -177,7 +196,7 @@ internal sealed class Topology
             ChoosePolicy(destination);
         }
 
-        MemoryBytes -= policy.MemoryBytes;
+        Charge(policy.Record.Owner, -policy.MemoryBytes);
         PolicyChanges++;
     }
 
@@ -189,7 +208,7 @@ internal sealed class Topology
         else
             _exchanges.Remove(name);
         _indexes.Remove(destination.Id);
-        MemoryBytes -= destination.MemoryBytes;
+        Charge(destination.Declarer, -destination.MemoryBytes);
     }
 
     private void Link(AmqpBinding binding)
@@ -198,7 +217,7 @@ internal sealed class Topology
         BindingsFrom.Add(binding.Record.Source, binding);
         BindingsTo.Add(binding.Record.Target, binding);
         _indexes.GetValueOrDefault(binding.Record.Source)?.Add(binding);
-        MemoryBytes += binding.MemoryBytes;
+        Charge(binding.Record.Owner, binding.MemoryBytes);
     }
 
     private void Unlink(AmqpBinding binding)
@@ -207,6 +226,6 @@ internal sealed class Topology
         BindingsFrom.Remove(binding.Record.Source, binding);
         BindingsTo.Remove(binding.Record.Target, binding);
         _indexes.GetValueOrDefault(binding.Record.Source)?.Remove(binding);
-        MemoryBytes -= binding.MemoryBytes;
+        Charge(binding.Record.Owner, -binding.MemoryBytes);
     }
 }

@@ -131,13 +131,10 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     }
 
     /// <inheritdoc cref="Topology.Route"/>
-    public void Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
+    public bool Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
     {
         lock (_lock)
-        {
-            if (_state.Find(exchange.Id) is AmqpExchange current)
-                _state.Route(current, keys, properties, node.Authorizer, queues);
-        }
+            return _state.Find(exchange.Id) is AmqpExchange current && _state.Route(current, keys, properties, node.Authorizer, queues);
     }
 
     /// <summary>Makes one attempt at a change. After a result, this copy has the change. After null, the caller may repeat it.</summary>

@@ -49,7 +49,14 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 
     public ChangeResult? Declare(ExchangeRecord exchange)
     {
-        if (State.FindExchange(exchange.VirtualHost, exchange.Name) is not null)
+        if (State.Find(exchange.Id) is AmqpExchange known)
+        {
+            var changed = CopyOf(known.Record);
+            changed.Owner = exchange.Owner;
+            Write(changed.Id, changed);
+        }
+
+        if (!exchange.Id.IsZero || State.FindExchange(exchange.VirtualHost, exchange.Name) is not null)
             return null;
         if (
             new AmqpExchange(exchange).DelayQueue is { } name
@@ -58,7 +65,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             return Refusal(ReplyCode.NotFound, "the exchange has just been deleted");
         exchange = CopyOf(exchange);
         exchange.Id = node.NewId();
-        return Create(exchange.Id, exchange);
+        return Create(exchange.Id, exchange.Owner, exchange);
     }
 
     public ChangeResult? Declare(QueueRecord queue)
@@ -75,7 +82,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         queue = CopyOf(queue);
         queue.Id = node.NewId();
         queue.Phase = (sbyte)(queue.Topic.Length == 0 ? QueuePhase.Ready : QueuePhase.Creating);
-        return Create(queue.Id, queue);
+        return Create(queue.Id, queue.Owner, queue);
     }
 
     public ChangeResult? Declare(BindingRecord binding)
@@ -87,7 +94,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             return null;
         binding = CopyOf(binding);
         binding.Id = known?.Id ?? node.NewId();
-        return Create(binding.Id, binding);
+        return Create(binding.Id, binding.Owner, binding);
     }
 
     public ChangeResult? Declare(PolicyRecord policy)
@@ -97,7 +104,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             .Policies.FirstOrDefault(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name))
             ?.Record.Id
             ?? node.NewId();
-        return Create(policy.Id, policy);
+        return Create(policy.Id, policy.Owner, policy);
     }
 
     public ChangeResult? Remove(TopologyRemoval removal, NodeId sender)
@@ -172,10 +179,10 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             Delete(source.Id);
     }
 
-    private ChangeResult? Create(Uuid id, IMessage value)
+    private ChangeResult? Create(Uuid id, string owner, IMessage value)
     {
         // The last eighth stays for channels, without which no client could delete anything.
-        if (State.MemoryBytes > node.Budgets.AmqpObjects.LimitBytes / 8 * 7)
+        if (!State.Shares.HasRoom(UserShares.UserOf(owner), (node.Budgets.AmqpObjects.LimitBytes / 8 * 7) - State.MemoryBytes))
             return Refusal(ReplyCode.PreconditionFailed, "the nodes have no memory for more exchanges, queues and bindings");
         Write(id, value);
         return null;

@@ -201,10 +201,13 @@ public sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues
     protected override async ValueTask<DeleteGroupsResponse?> HandleAsync(DeleteGroupsRequest request, RequestContext context)
     {
         // A share group first loses its states. If that fails, the coordinator refuses to delete it.
-        await request
-            .GroupsNames.Distinct(StringComparer.Ordinal)
-            .Select(id => queues.DeleteOffsetsAsync(id, topicIds: null, context.Requester))
-            .InOrderAsync();
-        return await groups.DeleteGroupsAsync(request, context.Requester);
+        var ids = request.GroupsNames.Distinct(StringComparer.Ordinal).ToList();
+        var faults = await ids.Select(id => queues.DeleteOffsetsAsync(id, topicIds: null, context.Requester)).InOrderAsync();
+        var inUse = ids.Where((_, index) => faults[index]?.Code == ErrorCode.NonEmptyGroup).ToHashSet(StringComparer.Ordinal);
+        var response = await groups.DeleteGroupsAsync(request, context.Requester);
+        // The coordinator sees no members in the group of an AMQP queue, and would have the client try again.
+        foreach (var result in response.Results.Where(result => result.ErrorCode != ErrorCode.None && inUse.Contains(result.GroupId)))
+            result.ErrorCode = ErrorCode.NonEmptyGroup;
+        return response;
     }
 }

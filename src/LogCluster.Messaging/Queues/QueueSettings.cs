@@ -37,6 +37,9 @@ public sealed record QueueSettings
 
     public bool CopiesRecords { get; init; }
 
+    /// <summary>An operator has stopped its consumers. For members the coordinator does that.</summary>
+    public bool IsHeld { get; init; }
+
     public ScanSettings Scan { get; init; } = new();
 
     /// <summary>The pause after so many deliveries. It doubles each time.</summary>
@@ -63,6 +66,7 @@ public sealed record QueueSettings
             RecordsPerSecond = config.ShareMaxRecordsPerSecond,
             DeadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "",
             Owner = image.Owners.Of(new(ConfigResource.GroupType, groupId)).GetValueOrDefault(config.ErrorsDeadletterqueueTopicName),
+            IsHeld = config.ConsumptionHeld,
             CopiesRecords = config.ErrorsDeadletterqueueCopyRecordEnable,
             Scan = new(
                 isOfAmqp || config.ShareIsolationLevel == "read_committed",

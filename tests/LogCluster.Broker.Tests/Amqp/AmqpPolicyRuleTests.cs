@@ -64,6 +64,18 @@ public sealed class AmqpPolicyRuleTests
             Assert.Throws<AmqpException>(() => Add(new() { Pattern = pattern, Definition = Of(Field.Of(key, value)) })).Message
         );
 
+    [Theory]
+    [InlineData("dead", "admin")]
+    [InlineData("", "tenant")]
+    public void A_policy_lends_its_rights_only_to_a_way_that_it_names(string exchange, string owner) =>
+        Assert.Equal(
+            owner,
+            new QueueTerms(
+                new() { Owner = "tenant" },
+                new(new() { Owner = "admin", Definition = Of(Field.Of("dead-letter-exchange", exchange)) })
+            ).DeadLetterOwner
+        );
+
     private static ReadOnlyMemory<byte> Of(params Field[] fields) => FieldTable.Of(fields).Bytes;
 
     private Uuid Add(PolicyRecord policy)

@@ -75,6 +75,34 @@ public sealed class AmqpPriorityTests
         }
     }
 
+    [Theory]
+    [InlineData(150)]
+    [InlineData(700)]
+    public void A_slow_worker_with_a_global_prefetch_serves_all_its_queues(int workMs)
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.CallAsync("basic.qos", 0, 1, true);
+            foreach (var queue in "a b c d e f".Split(' '))
+            {
+                await channel.FillAsync(await channel.DeclareAsync(queue), Enumerable.Repeat(queue, 60));
+                await channel.CallAsync("basic.consume", queue);
+            }
+
+            List<string> served = [];
+            while (served.Count < 60)
+            {
+                var job = await channel.NextAsync();
+                served.Add(job["body"]);
+                await broker.Delay(TimeSpan.FromMilliseconds(workMs));
+                channel.Ack(job);
+            }
+
+            Assert.Equal(6, served[30..].Distinct(StringComparer.Ordinal).Count());
+        });
+    }
+
     [Fact]
     public void A_consumer_gets_messages_only_while_those_of_a_higher_priority_are_busy()
     {

@@ -79,11 +79,14 @@ public sealed class AmqpRestartTests
         {
             var publisher = await cluster.OpenAmqpAsync(paused);
             await publisher.BindAsync("jobs", "amq.direct", "old");
+            var subscriber = await cluster.OpenAmqpAsync(paused);
+            await subscriber.DeclareAsync("mine", exclusive: true);
             cluster.Machine(paused).Pause(TimeSpan.FromSeconds(3.5));
             await cluster.Delay(TimeSpan.FromSeconds(1.5));
             await channel.BindAsync("jobs", "amq.direct", "new");
             Assert.True(await publisher.PublishAsync("amq.direct", "new", "routed"));
             Assert.Equal(["routed"], await channel.DrainAsync("jobs"));
+            Assert.Equal(320, await subscriber.NextAsync().RefusalAsync());
         });
     }
 

@@ -107,7 +107,7 @@ public sealed class AmqpRightsTests : IDisposable
                 AssertAudited("bound queue 'jobs'");
                 await admin.PublishAsync("events", "", "allowed");
                 await DenyAsync(AclOperation.Read, Resource.Topic("events"));
-                await admin.PublishAsync("events", "", "secret");
+                Assert.False(await admin.PublishAsync("events", "", "secret"));
                 Assert.Equal(["allowed"], await admin.DrainAsync("jobs"));
             }
         );
@@ -142,6 +142,72 @@ public sealed class AmqpRightsTests : IDisposable
                 Assert.InRange(shop.Pushes.Count, 15, 50);
                 await _broker.Delay(TimeSpan.FromSeconds(80));
                 Assert.Equal(80, shop.Pushes.Count);
+            }
+        );
+
+    [Fact]
+    public void A_dead_letter_waits_until_its_revoked_way_is_declared_again() =>
+        Run(
+            async (shop, admin) =>
+            {
+                var alternate = new Table { ["alternate-exchange"] = "events" };
+                await shop.DeclareExchangeAsync("first", "direct", alternate);
+                await admin.DeclareAsync("wait", new() { ["x-dead-letter-exchange"] = "first", ["x-message-ttl"] = 1 });
+                await DenyAsync(AclOperation.All, Resource.Topic("events"));
+                await admin.ConsumeAsync("jobs");
+                await admin.FillAsync("wait", "kept");
+                Assert.Null(await admin.NextAsync(TimeSpan.FromSeconds(5)));
+                await admin.DeclareExchangeAsync("first", "direct", alternate);
+                Assert.Null(await admin.NextAsync(TimeSpan.FromSeconds(5)));
+                await admin.BindAsync("jobs", "events");
+                Assert.Equal("kept", (await admin.NextAsync())["body"]);
+            }
+        );
+
+    [Fact]
+    public void A_tenant_leaves_memory_for_the_queues_of_others()
+    {
+        _broker.Stop();
+        _broker.Limits = _broker.Limits with { MemoryBytes = 64 << 20 };
+        _broker.Start();
+        Run(
+            async (shop, admin) =>
+            {
+                var large = new string('x', 20_000);
+                for (var i = 0; i < 12; i++)
+                {
+                    var (queue, isTaken) = (await shop.DeclareAsync("", exclusive: true), true);
+                    while (isTaken)
+                        isTaken = await shop.PublishAsync("", queue, large);
+                }
+
+                Assert.Equal(
+                    406,
+                    await Task.WhenAll(
+                            Enumerable.Range(0, 50).Select(key => shop.BindAsync("jobs", "events", $"{key}", new() { ["a"] = large }))
+                        )
+                        .RefusalAsync()
+                );
+                await admin.FillAsync(await admin.DeclareAsync("", exclusive: true), large, large);
+            }
+        );
+    }
+
+    [Fact]
+    public void The_copies_of_delayed_messages_count_in_a_quota() =>
+        Run(
+            async (shop, admin) =>
+            {
+                await shop.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+                for (var i = 0; i < 20; i++)
+                    await admin.BindAsync(await admin.DeclareAsync($"copy{i}", exclusive: true), "later");
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "producer_byte_rate", 1_000), 1));
+                foreach (var delayMs in (int[])[1_000, 5_000])
+                    await shop.PublishAsync("later", "", new('x', 2_000), new() { ["headers"] = new Table { ["x-delay"] = delayMs } });
+                await admin.ConsumeAsync("copy0");
+                await admin.NextAsync();
+                Assert.Null(await admin.NextAsync(TimeSpan.FromSeconds(10)));
+                await admin.NextAsync();
             }
         );
 
