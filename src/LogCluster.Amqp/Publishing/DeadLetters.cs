@@ -34,16 +34,16 @@ internal static class DeadLetters
             .. message.IsDeadLetter ? [] : Summary(FirstPrefix),
             .. Summary(LastPrefix),
         ];
-        var kept = message.Properties.Headers.Fields.Where(field =>
-            !Array.Exists(added, other => other.Name == field.Name) && (terms.DeadLetterKey is null || field.Name != "CC")
-        );
+        var kept = message.Properties.Headers.Fields.Where(field => !Array.Exists(added, other => other.Name == field.Name));
         var exchange = Encoding.UTF8.GetBytes(terms.DeadLetterExchange ?? "");
         var key = terms.DeadLetterKey is { } given ? Encoding.UTF8.GetBytes(given) : message.RoutingKey;
         return AmqpMessage.Of(
             [(byte)exchange.Length, .. exchange, (byte)key.Length, .. key],
             Fit(message.Properties.WithoutExpiration(), [.. kept], added),
             message.Body.Span,
-            isDeadLetter: true
+            terms.DeadLetterKey is not null ? MessageOrigin.DeadLetterWithNewKey
+                : message.IsDeadLetter ? message.Origin
+                : MessageOrigin.DeadLetter
         );
 
         Field[] Summary(string prefix) =>

@@ -7,7 +7,7 @@ namespace LogCluster.Amqp.Wire;
 /// <summary>
 /// A message as it travels inside the cluster, in one piece of memory. All before the body is its head.
 /// <code>
-/// exchange (short string) | routing key (short string) | 1 for a dead letter (octet) | size (3 octets) | properties | body
+/// exchange (short string) | routing key (short string) | origin (octet) | size (3 octets) | properties | body
 /// </code>
 /// </summary>
 internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
@@ -32,7 +32,9 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     public ReadOnlyMemory<byte> Body => Bytes[HeadBytes..];
 
     /// <summary>The cluster has written its header x-death, and not its publisher.</summary>
-    public bool IsDeadLetter => Bytes.Span[RouteBytes] == 1;
+    public bool IsDeadLetter => Origin != MessageOrigin.Published;
+
+    public MessageOrigin Origin => (MessageOrigin)Bytes.Span[RouteBytes];
 
     public string Exchange => Encoding.UTF8.GetString(Route.Slice(1, Route[0]));
 
@@ -52,10 +54,15 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return bytes;
     }
 
-    public static AmqpMessage Of(ReadOnlySpan<byte> route, MessageProperties properties, ReadOnlySpan<byte> body, bool isDeadLetter = false)
+    public static AmqpMessage Of(
+        ReadOnlySpan<byte> route,
+        MessageProperties properties,
+        ReadOnlySpan<byte> body,
+        MessageOrigin origin = MessageOrigin.Published
+    )
     {
         var bytes = Allocate(route, properties.Bytes.Span, body.Length);
-        bytes[route.Length] = Convert.ToByte(isDeadLetter);
+        bytes[route.Length] = (byte)origin;
         body.CopyTo(bytes.AsSpan(bytes.Length - body.Length));
         return new(bytes);
     }
@@ -78,9 +85,25 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         }
     }
 
-    public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, IsDeadLetter);
+    public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, Origin);
 
     /// <summary>Its routing key, and those of the header CC.</summary>
     public List<string> ListKeys() =>
-        [Encoding.UTF8.GetString(RoutingKey), .. (Properties.Headers.Find("CC")?.Items ?? []).Select(item => item.Text).OfType<string>()];
+        Origin == MessageOrigin.DeadLetterWithNewKey
+            ? [Encoding.UTF8.GetString(RoutingKey)]
+            :
+            [
+                Encoding.UTF8.GetString(RoutingKey),
+                .. (Properties.Headers.Find("CC")?.Items ?? []).Select(item => item.Text).OfType<string>(),
+            ];
+}
+
+/// <summary>How a message has come into its queue. The numbers are stored.</summary>
+internal enum MessageOrigin : byte
+{
+    Published,
+    DeadLetter,
+
+    /// <summary>Its header CC is still there, but no longer routes.</summary>
+    DeadLetterWithNewKey,
 }

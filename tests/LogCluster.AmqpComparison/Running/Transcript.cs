@@ -1,9 +1,10 @@
+using System.Text.RegularExpressions;
 using LogCluster.AmqpComparison.Wire;
 
 namespace LogCluster.AmqpComparison.Running;
 
 /// <summary>Collects the traffic of one step, in words that are the same for every run and server. Not thread-safe.</summary>
-internal sealed class Transcript(string prefix)
+internal sealed partial class Transcript(string prefix)
 {
     private readonly List<string> _sent = [];
     private readonly List<(string Stream, string Line)> _received = [];
@@ -34,10 +35,15 @@ internal sealed class Transcript(string prefix)
         _received.Clear();
     }
 
+    [GeneratedRegex(@"(?<=,time=T):\d+", RegexOptions.None, matchTimeoutMilliseconds: -1)]
+    private static partial Regex TimeOfDeath();
+
     private string Normalize(string text) =>
         _aliases
             .OrderByDescending(alias => alias.Key.Length)
-            .Aggregate(text.Replace(prefix, ""), (rest, alias) => rest.Replace(alias.Key.TrimEnd('='), alias.Value));
+            .Aggregate(TimeOfDeath().Replace(text.Replace(prefix, ""), ""), (rest, alias) =>
+                rest.Replace(alias.Key.TrimEnd('='), alias.Value)
+            );
 }
 
 /// <summary>The traffic of a step, and the counts of all queues after it.</summary>

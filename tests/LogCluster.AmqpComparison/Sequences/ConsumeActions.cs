@@ -20,8 +20,8 @@ internal sealed class ConsumeActions(Prefetch prefetch)
         if (channel.Consumers.Count == 0 && dice.Percent(70))
             Limit(channel, dice);
         var arguments = new Table();
-        if (dice.Percent(2))
-            arguments["x-priority"] = dice.Of<object>("high", 0);
+        if (dice.Percent(15))
+            arguments["x-priority"] = dice.Percent(10) ? "high" : dice.Of(-1, 0, 1, 5);
         var tag = dice.Percent(20) ? "" : $"c{channel.Run.StepIndex}";
         var (noLocal, noAck, exclusive, noWait) = (dice.Percent(10), dice.Percent(20), dice.Percent(8), tag != "" && dice.Percent(8));
 

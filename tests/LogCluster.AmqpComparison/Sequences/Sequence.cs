@@ -29,6 +29,9 @@ internal sealed class Sequence
 
     private void AddTopology()
     {
+        Add(0, 1, (channel, _) => channel.Send("queue.declare", channel.Run.Resolve(TopologyActions.DeadQueue), false, true));
+        // Or an empty name could stand for that queue.
+        Add(0, 1, ClosingActions.CloseChannel);
         foreach (var index in Enumerable.Range(0, Run.ExchangeCount))
             Add(0, 1, (channel, dice) => _topology.DeclareExchange(channel, dice, $"$x{index}", isUsual: true));
         foreach (var queue in Dice.Queues)
@@ -81,7 +84,7 @@ internal sealed class Sequence
             Add(i / ChannelCount, 1 + (i % ChannelCount), ClosingActions.CloseChannel);
         foreach (var index in Enumerable.Range(0, Run.ExchangeCount))
             Add(1, 1, (channel, _) => channel.Send("exchange.declare", channel.Run.Resolve($"$x{index}"), "", true));
-        foreach (var queue in Dice.Queues)
+        foreach (var queue in Dice.Queues.Append(TopologyActions.DeadQueue))
             Add(0, 1, (channel, _) => channel.Send("basic.consume", channel.Run.Resolve(queue), "", false, true));
     }
 

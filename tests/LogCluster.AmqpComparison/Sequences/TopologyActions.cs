@@ -10,6 +10,9 @@ internal sealed class TopologyActions(int seed)
 {
     public const int BindingCount = 8;
 
+    /// <summary>It gets nothing but dead letters, which would race with publishes.</summary>
+    public const string DeadQueue = "$dead";
+
     public void DeclareExchange(Channel channel, Dice dice, string name, bool isUsual)
     {
         var shape = isUsual ? Usual(name) : dice;
@@ -45,6 +48,11 @@ internal sealed class TopologyActions(int seed)
             arguments[dice.Of("x-queue-type", "unknown", "x-unknown")] = "classic";
         var (durable, exclusive, autoDelete) = (shape.Percent(55), shape.Percent(12), shape.Percent(30));
 
+        if (seed % 3 == 0)
+            AddTerms(arguments, channel, shape, name);
+        if (!isUsual && dice.Percent(10))
+            arguments[dice.Of("x-message-ttl", "x-max-length", "x-max-length-bytes", "x-max-priority", "x-overflow", "x-delivery-limit")] =
+                dice.Of<object>(-1, "wrong");
         // RabbitMQ's channel crashes on an unknown type for a queue without a name.
         var third = name == "" ? "x-expires" : "x-queue-type";
         if (!isUsual && dice.Percent(25))
@@ -98,6 +106,26 @@ internal sealed class TopologyActions(int seed)
     {
         if (Array.Find(Dice.Queues, queue => !channel.Run.HasQueue(channel.Run.Resolve(queue))) is { } missing)
             DeclareQueue(channel, dice, missing, isUsual: true);
+    }
+
+    /// <summary>Only the first queue has dead letters, because those of two queues would race.</summary>
+    private static void AddTerms(Table arguments, Channel channel, Dice shape, string name)
+    {
+        if (shape.Percent(40))
+            arguments["x-max-priority"] = shape.Of(1, 5, 200);
+
+        if (shape.Percent(30))
+            arguments["x-message-ttl"] = 3_600_000;
+        if (shape.Percent(50))
+            arguments["x-max-length"] = shape.Of(1, 2, 4);
+        if (shape.Percent(25))
+            arguments["x-max-length-bytes"] = shape.Of(10, 20_000);
+        if (shape.Percent(40))
+            arguments["x-overflow"] = shape.Of("drop-head", "reject-publish", "reject-publish-dlx");
+        if (name != Dice.Queues[0])
+            return;
+        arguments["x-dead-letter-exchange"] = "";
+        arguments["x-dead-letter-routing-key"] = channel.Run.Resolve(DeadQueue);
     }
 
     private Dice Usual(string name) => new(name.Aggregate(seed, (hash, letter) => new Random(hash ^ letter).Next() ^ (hash >> 7)));
