@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net.Http.Json;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
 
@@ -47,6 +48,7 @@ public sealed class OfflineStateTests
         [$"deadletters show {Letters}", "count as open"],
         ["exchanges describe", "orders.delayed"],
         ["exchanges pending orders.delayed", "later"],
+        ["amqp queues", Readers],
         ["txn list", Copier, NoTransactions],
         [$"txn describe {Copier}", "orders"],
         ["txn find-hanging", "some partitions have no leader"],
@@ -77,7 +79,8 @@ public sealed class OfflineStateTests
     [Fact]
     public async Task Commands_and_pages_show_what_they_can_and_name_what_is_offline()
     {
-        await using var cluster = await BrokerCluster.StartAsync(
+        await using var cluster = await AmqpNodes.StartAsync(
+            3,
             "transaction.state.log.min.isr=1",
             "share.coordinator.state.topic.min.isr=1",
             "min.insync.replicas=1",
@@ -87,6 +90,7 @@ public sealed class OfflineStateTests
         using var directory = new TemporaryDirectory();
         var logctl = new Logctl(cluster.Nodes[0].Bootstrap).In(directory.Path);
         await FillAsync(logctl);
+        await DeclareQueueAsync(cluster.ApiPorts[0]);
         using var open = new OpenTransaction(cluster.Nodes[0].Bootstrap, Copier, "orders", NameOn(0, "copies"));
         await cluster.Nodes[2].TerminateAsync();
         await logctl.UntilAsync("1", "topics list __consumer_offsets", "offline");
@@ -140,6 +144,17 @@ public sealed class OfflineStateTests
         await logctl.LinesAsync("users create alice --generate");
     }
 
+    private static async Task DeclareQueueAsync(int managementPort)
+    {
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        http.DefaultRequestHeaders.Authorization = new("Basic", Convert.ToBase64String("guest:guest"u8));
+        using var response = await http.PutAsJsonAsync(
+            $"http://127.0.0.1:{managementPort}/api/queues/%2F/{Readers}",
+            new { durable = false, auto_delete = true }
+        );
+        Assert.True(response.IsSuccessStatusCode, await response.Content.ReadAsStringAsync());
+    }
+
     /// <summary>A page ignores the parameters of others.</summary>
     private static string AddressOf(string page, long startedMs)
     {
@@ -153,7 +168,7 @@ public sealed class OfflineStateTests
             : page == "/api/group" ? Workers
             : Readers;
         return $"{path}?name={name}&id={(area == "transactions" ? Copier : "later")}&startedMs={startedMs}"
-            + "&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000";
+            + "&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F";
     }
 
     private static string NameOn(int partition, string stem) =>
