@@ -19,9 +19,41 @@ internal static class AcceptedDifferences
             && result.Ours.Counts == result.Theirs.Counts
             && WithoutTurns(result.Ours).SequenceEqual(WithoutTurns(result.Theirs))
         ),
+        ("A message that returns to a full queue goes to a consumer that has room. RabbitMQ drops it first.", result =>
+            result.History.Contains("x-max-length")
+            && Bodies(result.Ours, " redelivered ").Except(Bodies(result.Theirs), StringComparer.Ordinal).Any()
+            && Returns(result.Ours)
+        ),
+        ("Messages that are written together leave by their priorities. RabbitMQ gives each to a waiting consumer as it comes.", result =>
+            result.History.Contains("x-max-priority")
+            && (result.Ours.Sent.Split("basic.publish").Length > 2 || result.Ours.Sent.Contains("tx.commit"))
+            && result.Ours.Counts == result.Theirs.Counts
+            && Bodies(result.Ours, " priority=").Any()
+            && Bodies(result.Ours).Count() == Bodies(result.Theirs).Count()
+        ),
+        ("The keys in x-death keep their order. RabbitMQ changes it when it takes out those of BCC.", result =>
+            result.Ours.Counts == result.Theirs.Counts && WithSortedKeys(result.Ours) == WithSortedKeys(result.Theirs)
+        ),
     ];
 
     public static string? ReasonFor(Result result) => Array.Find(All, difference => difference.Applies(result)).Reason;
+
+    private static bool Returns(Outcome outcome) =>
+        Array.Exists([" requeue", "tx.commit", ".close"], $"{outcome.Sent}{outcome.Received}".Contains);
+
+    /// <summary>The bodies of the received messages whose lines have a part.</summary>
+    private static IEnumerable<string> Bodies(Outcome outcome, string part = "") =>
+        outcome
+            .Received.Split('\n')
+            .Where(line => line.Contains(" body") && line.Contains(part))
+            .Select(line => line.Split(" body")[1].Split(' ')[0]);
+
+    private static string WithSortedKeys(Outcome outcome) =>
+        string.Concat(
+            outcome
+                .Received.Split(["routing-keys=A:[", "],time="], StringSplitOptions.None)
+                .Select((piece, index) => index % 2 == 0 ? piece : string.Join(',', piece.Split(',').Order(StringComparer.Ordinal)))
+        );
 
     private static IEnumerable<string> WithoutTurns(Outcome outcome) =>
         outcome.Received.Split('\n').Select(line => line.Split(" redelivered ")[^1]).Order(StringComparer.Ordinal);

@@ -60,6 +60,10 @@ public sealed class KeyEffectTests
                 "ssl.truststore.type",
             ]
         ),
+        ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
+        ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
+        ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
+        ("LogCluster.Broker.Tests/Amqp/AmqpKeyTests.cs", ["amqp.server.product", "amqp.server.version", "amqp.queue.id"]),
         ("LogCluster.Server.Tests/Authentication/SaslTests.cs", ["connections.max.reauth.ms"]),
         ("LogCluster.Server.Tests/Authentication/JaasFileTests.cs", ["logcluster.sasl.jaas.file"]),
         ("LogCluster.Server.Tests/Authentication/NeighbourTests.cs", ["logcluster.ssl.nodes.share.key"]),
