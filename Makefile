@@ -174,6 +174,11 @@ compare: server ## makes admin, group and transaction calls to the node and to A
 compare-amqp: server ## sends 1,000 sequences of AMQP methods to the node and to RabbitMQ, and prints the differences; ARGS="--nodes 3"
 	@$(RUN) --project tests/LogCluster.AmqpComparison -- $(ARGS)
 
+.PHONY: frameworks
+frameworks: server tests/frameworks/node_modules/.package-lock.json ## runs five frameworks for RabbitMQ on three nodes, on RabbitMQ, and while nodes are killed; ARGS="celery kills"
+	@src/packaging/install frameworks
+	@$(DOTNET) run -c $(CONFIGURATION) --project tests/frameworks -- $(ARGS)
+
 bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
 	@bench/run $(ARGS)
 

@@ -125,6 +125,8 @@ public sealed class TidinessTests
         foreach (var folder in new[] { "src", "tests", "bench", "chaos-tests" })
         {
             var projects = Directory.EnumerateFiles(Path.Combine(Repository.Root, folder), "*.csproj", SearchOption.AllDirectories);
+            // Only "make frameworks" needs the many packages of this one.
+            projects = projects.Where(project => Path.GetFileName(project) != "LogCluster.Frameworks.csproj");
             Assert.All(projects, project => Assert.Contains(Path.GetFileName(project), solution, StringComparison.Ordinal));
         }
     }
