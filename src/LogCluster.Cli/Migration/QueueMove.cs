@@ -36,7 +36,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
             var consumer = waiting == 0 || queue.IsAutoDelete ? null : await ConsumeAsync();
             while (_movedCount < waiting && await (consumer is null ? GetAsync(stop) : ReceiveAsync(stop)) is [_, ..] batch)
             {
-                await ForwardAsync(batch);
+                await ForwardAsync(batch, stop);
                 progress.Add(batch.Count);
             }
 
@@ -44,7 +44,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
             {
                 await source.BasicCancelAsync(consumer, cancellationToken: CancellationToken.None);
                 await foreach (var batch in _delivered.Reader.ReadAllAsync(CancellationToken.None).Chunk(BatchCount))
-                    await ForwardAsync([.. batch]);
+                    await ForwardAsync([.. batch], stop);
             }
 
             var rest = await source.QueueDeclarePassiveAsync(queue.Name, CancellationToken.None);
@@ -100,7 +100,23 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         return batch;
     }
 
-    private async Task ForwardAsync(List<BasicGetResult> batch)
+    /// <summary>It keeps refused messages and tries them again, because a quorum queue drops those that return too often.</summary>
+    private async Task ForwardAsync(List<BasicGetResult> batch, CancellationToken stop)
+    {
+        var refused = await TryForwardAsync(batch);
+        if (refused.Count > 0)
+            await Console.Error.WriteLineAsync(
+                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} refuses messages. It may be full.")
+            );
+        foreach (var message in refused)
+        {
+            while (await TryForwardAsync([message]) is not [])
+                await Task.Delay(CheckInterval, stop);
+        }
+    }
+
+    /// <summary>Returns the messages that the target has refused.</summary>
+    private async Task<List<BasicGetResult>> TryForwardAsync(List<BasicGetResult> batch)
     {
         if (_detour is null && batch.Exists(NeedsDetour))
         {
@@ -126,8 +142,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
             }
         }
 
-        if ((await Task.WhenAll(confirms)).Contains(false))
-            throw new IOException("the target refuses messages; its queue may be full");
+        return [.. batch.Zip(await Task.WhenAll(confirms)).Where(sent => !sent.Second).Select(sent => sent.First)];
     }
 
     /// <summary>Its own exchange would copy it to other queues again, and the default exchange would need another routing key.</summary>

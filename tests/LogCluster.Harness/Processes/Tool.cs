@@ -8,6 +8,9 @@ public sealed class Tool(string file, params string[] args)
     /// <summary>After this time the program is killed, and the call fails.</summary>
     public TimeSpan TimeLimit { get; init; } = Wait.LongPatience;
 
+    /// <summary>For a test that must see an error line while the program runs.</summary>
+    public Tool WithErrorsInOutput() => new("sh", ["-c", "exec \"$0\" \"$@\" 2>&1", file, .. args]) { TimeLimit = TimeLimit };
+
     public async Task RunAsync(Func<Stream, Task>? write = null, Func<Stream, Task>? read = null)
     {
         var (exitCode, said) = await EndAsync(write, read ?? DiscardAsync);

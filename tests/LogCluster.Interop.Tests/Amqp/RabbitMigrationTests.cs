@@ -30,7 +30,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         """;
 
     [Fact]
-    public async Task A_move_that_the_target_stops_is_repeated_and_keeps_order_keys_and_properties()
+    public async Task A_move_waits_for_a_full_target_and_keeps_order_keys_and_properties()
     {
         await using var first = await AmqpNodes.StartAsync(1);
         await using var second = await AmqpNodes.StartAsync(1);
@@ -51,10 +51,21 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
             "PUT policies/shop/full",
             """{"pattern":"","priority":9,"definition":{"max-length":300,"overflow":"reject-publish"}}"""
         );
-        var (exitCode, report, _) = await Migrate(from, to, "--execute").TryAsync();
-        Assert.Equal(1, exitCode);
-        Assert.Contains("the target refuses messages", report);
-        await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
+        var hasWaited = false;
+        await Migrate(from, to, "--execute")
+            .WithErrorsInOutput()
+            .RunAsync(read: async printed =>
+            {
+                using var lines = new StreamReader(printed);
+                while (await lines.ReadLineAsync() is { } line)
+                {
+                    if (hasWaited || !line.Contains("refuses messages", StringComparison.Ordinal))
+                        continue;
+                    hasWaited = true;
+                    await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
+                }
+            });
+        Assert.True(hasWaited);
         await Migrate(from, to, "--execute").RunAsync();
 
         await from.Api.UntilAsync("bills 0; brief 0; orders 0; replies 0", "queues", "name", "messages");

@@ -92,6 +92,11 @@ internal static class MigrateRabbitCommand
                     rows.Write(queue.Host, queue.Name, outcome.Moved, outcome.Left, outcome.Consumers, outcome.Fault);
                     isComplete &= outcome.IsComplete;
                 }
+
+                // The dead letters of a later queue may have filled an earlier one again.
+                await using var counting = await from.CreateChannelAsync(cancellationToken: stop);
+                foreach (var queue in ofHost)
+                    isComplete = isComplete && await counting.MessageCountAsync(queue.Name, stop) == 0;
             }
         }
         catch (RabbitMQClientException e)
