@@ -20,6 +20,8 @@ if (Array.IndexOf(args, "queues") is var queues and > 0)
     return await QueueSuite.RunAsync(SuiteOptions.Parse(args[..queues]));
 if (Array.IndexOf(args, "amqp") is var amqp and > 0)
     return await AmqpSuite.RunAsync(args[0], args[(amqp + 1)..]);
+if (Array.IndexOf(args, "delays") is var delays and > 0)
+    return await DelaySuite.RunAsync(args[0], args[(delays + 1)..]);
 if (Array.IndexOf(args, "exchanges") is var exchanges and > 0)
     return await ExchangeSuite.RunAsync(args[0], args[(exchanges + 1)..]);
 if (Array.IndexOf(args, "controllers") is var controllers and > 0)

@@ -8,7 +8,7 @@ internal static class AmqpSuite
 {
     private const int Port = 24_892;
     private const int AmqpPort = 25_100;
-    private const int RabbitPort = 25_200;
+    public const int RabbitPort = 25_200;
 
     public static async Task<int> RunAsync(string server, string[] args)
     {
@@ -37,17 +37,22 @@ internal static class AmqpSuite
         return 0;
     }
 
+    public static NodeCluster Start(string server, int count) =>
+        new(server, Port, count, settings: $"amqp.listeners=PLAINTEXT://127.0.0.1:{AmqpPort / 10}{{id}}");
+
+    /// <summary>Completes when each node takes connections.</summary>
+    public static async Task<AmqpBrokers> ReachAsync(NodeCluster cluster)
+    {
+        var brokers = new AmqpBrokers([.. cluster.Ids.Select(id => AmqpPort + id)], [.. cluster.Ids.Select(cluster.ProcessIdOf)]);
+        foreach (var id in cluster.Ids)
+            await Wait.RetryAsync(async () => (await brokers.ConnectAsync(id)).Dispose(), e => e is IOException);
+        return brokers;
+    }
+
     private static async Task CompareAsync(string server, int count, List<RabbitNode> rabbits, int rounds)
     {
-        await using var cluster = new NodeCluster(
-            server,
-            Port,
-            count,
-            settings: $"amqp.listeners=PLAINTEXT://127.0.0.1:{AmqpPort / 10}{{id}}"
-        );
-        var own = new AmqpBrokers([.. cluster.Ids.Select(id => AmqpPort + id)], [.. cluster.Ids.Select(cluster.ProcessIdOf)]);
-        foreach (var id in cluster.Ids)
-            await Wait.RetryAsync(async () => (await own.ConnectAsync(id)).Dispose(), e => e is IOException);
+        await using var cluster = Start(server, count);
+        var own = await ReachAsync(cluster);
         var rabbit = new AmqpBrokers([.. rabbits.Select(node => node.Port)], [.. rabbits.Select(node => node.ProcessId)]);
         List<(string Name, AmqpBrokers Brokers, string Type)> columns = [("LogCluster", own, "quorum")];
         if (rabbits.Count > 0)

@@ -65,11 +65,27 @@ public sealed class AmqpSocket : IDisposable
     }
 
     /// <summary>The frames of a persistent message for <see cref="Publish"/>, with a body of at least eight bytes.</summary>
-    public static AmqpTemplate Template(string queue, int bodyBytes)
+    public static AmqpTemplate Template(
+        string queue,
+        int bodyBytes,
+        string exchange = "",
+        int? delayMs = null,
+        byte? priority = null,
+        int? ttlMs = null
+    )
     {
+        byte[] headers = [.. Short("x-delay"), (byte)'I', .. Int(delayMs ?? 0)];
+        (int Flag, byte[] Bytes)[] properties =
+        [
+            (0x20, delayMs is null ? [] : [.. Int(headers.Length), .. headers]),
+            (0x10, [2]),
+            (0x08, priority is null ? [] : [priority.Value]),
+            (0x01, ttlMs is null ? [] : Short($"{ttlMs}")),
+        ];
+        var flags = (byte)properties.Where(one => one.Bytes.Length > 0).Sum(one => one.Flag);
         var frames = new ArrayBufferWriter<byte>();
-        WriteFrame(frames, MethodFrame, [.. Int((int)Method.Publish), 0, 0, .. Short(""), .. Short(queue), 0]);
-        WriteFrame(frames, HeaderFrame, [0, 60, 0, 0, .. Int(0), .. Int(bodyBytes), 0x10, 0, 2]);
+        WriteFrame(frames, MethodFrame, [.. Int((int)Method.Publish), 0, 0, .. Short(exchange), .. Short(queue), 0]);
+        WriteFrame(frames, HeaderFrame, [0, 60, 0, 0, .. Int(0), .. Int(bodyBytes), flags, 0, .. properties.SelectMany(one => one.Bytes)]);
         var numberAt = frames.WrittenCount + HeaderBytes;
         WriteFrame(frames, BodyFrame, new byte[bodyBytes]);
         return new(frames.WrittenSpan.ToArray(), numberAt);
