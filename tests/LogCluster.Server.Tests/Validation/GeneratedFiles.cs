@@ -118,5 +118,6 @@ internal static class GeneratedFiles
 
     private static bool IsOwn(string key) =>
         key.StartsWith("logcluster.", StringComparison.Ordinal)
+        || key.StartsWith("amqp.", StringComparison.Ordinal)
         || key is "log.flush.policy" or "super.users" or "allow.everyone.if.no.acl.found";
 }
