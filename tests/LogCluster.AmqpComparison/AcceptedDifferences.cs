@@ -34,9 +34,33 @@ internal static class AcceptedDifferences
         ("The keys in x-death keep their order. RabbitMQ changes it when it takes out those of BCC.", result =>
             result.Ours.Counts == result.Theirs.Counts && WithSortedKeys(result.Ours) == WithSortedKeys(result.Theirs)
         ),
+        ("Messages that are written together also overflow by their priorities.", result =>
+            result.History.Contains("x-max-priority")
+            && result.Ours.Sent.Contains("queue=dead")
+            && result.Ours.Received.Contains("maxlen")
+            && result.Ours.Counts == result.Theirs.Counts
+            && Bodies(result.Ours).Order(StringComparer.Ordinal).SequenceEqual(Bodies(result.Theirs).Order(StringComparer.Ordinal))
+            && !Bodies(result.Ours).SequenceEqual(Bodies(result.Theirs))
+        ),
+        ("A reply address cannot be purged, since it is not a queue.", result =>
+            result.Ours.Sent.Split(' ') is [var channel, "queue.purge"]
+            && result.Ours.Received.Contains("code=404")
+            && result.History.Split($"{channel} queue.declare-ok queue=")[^1].StartsWith($"{Channel.ReplyQueue}.", StringComparison.Ordinal)
+        ),
+        ("An acknowledgement for a deleted queue spares the next queue of that name. RabbitMQ drops one of its messages.", result =>
+            result.Ours.Sent.Split(' ') is [var channel, "channel.close", ..]
+            && result.Ours.Received == result.Theirs.Received
+            && result.History.Split($"< {channel} basic.cancel ") is [_, .., var since]
+            && since.Contains("queue.declare ")
+            && since.Contains($"> {channel} basic.ack")
+            && MessageCount(result.Ours) > MessageCount(result.Theirs)
+        ),
     ];
 
     public static string? ReasonFor(Result result) => Array.Find(All, difference => difference.Applies(result)).Reason;
+
+    private static int MessageCount(Outcome outcome) =>
+        outcome.Counts.Split("messages=").Skip(1).Sum(rest => int.Parse(rest.Split(' ', ',')[0]));
 
     private static bool Returns(Outcome outcome) =>
         Array.Exists([" requeue", "tx.commit", ".close"], $"{outcome.Sent}{outcome.Received}".Contains);

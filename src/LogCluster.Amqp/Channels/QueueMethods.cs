@@ -40,7 +40,7 @@ internal sealed class QueueMethods(Session session)
             var exists = ReplyConsumer.TryParse(name) is { } address
                 ? await ReplyConsumer.SendAsync(address, default, session)
                 : name == ReplyConsumer.PseudoQueue;
-            return exists ? (name, new() { Consumers = 1 }) : throw session.NotFound(Kind, name);
+            return exists ? (_lastDeclared = name, new() { Consumers = 1 }) : throw session.NotFound(Kind, name);
         }
 
         if (!method.Passive && Declarations.IsReserved(name))

@@ -18,6 +18,17 @@ public sealed class AmqpQueueTests : IDisposable
     public void Dispose() => _broker.Dispose();
 
     [Fact]
+    public void An_empty_name_may_stand_for_the_queue_of_direct_replies()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("amq.rabbitmq.reply-to");
+            Assert.StartsWith("amq.ctag-", await channel.ConsumeAsync("", noAck: true));
+        });
+    }
+
+    [Fact]
     public void Trimming_waits_for_its_time_and_stops_at_the_first_open_message() =>
         _broker.RunAmqp(async channel =>
         {
