@@ -42,8 +42,8 @@ internal static class AcceptedDifferences
             && Bodies(result.Ours).Order(StringComparer.Ordinal).SequenceEqual(Bodies(result.Theirs).Order(StringComparer.Ordinal))
             && !Bodies(result.Ours).SequenceEqual(Bodies(result.Theirs))
         ),
-        ("A reply address cannot be purged, since it is not a queue.", result =>
-            result.Ours.Sent.Split(' ') is [var channel, "queue.purge"]
+        ("A reply address cannot be purged or consumed, since it is not a queue.", result =>
+            result.Ours.Sent.Split(' ') is [var channel, "queue.purge" or "basic.consume", ..]
             && result.Ours.Received.Contains("code=404")
             && result.History.Split($"{channel} queue.declare-ok queue=")[^1].StartsWith($"{Channel.ReplyQueue}.", StringComparison.Ordinal)
         ),

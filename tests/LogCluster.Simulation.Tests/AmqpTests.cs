@@ -13,6 +13,9 @@ public sealed class AmqpTests(ITestOutputHelper output)
         MistakeHunt.Catch($"amqp/{name}", seed => AmqpScenario.Run(seed, name), output, seed => AmqpScenario.Run(seed));
 
     [Fact]
+    public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);
+
+    [Fact]
     public void A_seed_keeps_the_promises_and_replays_exactly()
     {
         var run = AmqpScenario.Run(7);

@@ -18,6 +18,9 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>The lease of a node that is fenced, or cannot rule that out. So a dead node holds up changes only briefly.</summary>
     public const int FencedLeaseMs = 1_000;
 
+    /// <summary>The time behind <see cref="Partition.HasFollowerContact"/>.</summary>
+    private const int FollowerContactMs = 3_000;
+
     private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
 
     /// <summary>How often a wait looks for brokers that were fenced.</summary>
@@ -34,7 +37,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     private readonly OffsetMonitor _fetches = new(node.Time);
     private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
-        _ => (0L, node.MonotonicMs)
+        _ => (0L, node.MonotonicMs + OverlapMs(node))
     );
 
     public long CommittedOffset => partition.HighWatermark.Current;
@@ -42,6 +45,12 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>A leader that hears neither from the controller nor from a follower may have a successor.</summary>
     private bool MayGrant =>
         partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasFollowerContact);
+
+    /// <summary>
+    /// How long a predecessor that is cut off may still grant leases. That is 0 unless the session is shorter than its trust in followers.
+    /// </summary>
+    private static long OverlapMs(AmqpContext node) =>
+        Math.Max(0, FollowerContactMs + (long)node.Config.BrokerHeartbeatInterval.TotalMilliseconds - node.Config.BrokerSessionTimeoutMs);
 
     /// <summary>Null if this node cannot grant the lease.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
