@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A <see cref="Networking.Connection"/> without a socket, for a caller who has logged in elsewhere, such as over HTTP. Its owner hands
+/// A <see cref="Networking.Connection"/> without a socket, for a caller that is already logged in, such as over HTTP. Its owner hands
 /// frames to a session itself, and takes those that the session pushes. Thread-safe.
 /// </summary>
 public sealed class InnerConnection : IFrameChannel, IRequestProcessor

@@ -9,7 +9,7 @@ namespace LogCluster.Amqp.Publishing;
 
 /// <summary>
 /// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
-/// The user who has named a dead-letter exchange needs the rights for that way as long as it is used (decision 0022).
+/// Each dead letter needs the rights of the user who set the dead-letter exchange (decision 0022).
 /// </summary>
 internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, TopologyCopy topology, AmqpContext node)
 {

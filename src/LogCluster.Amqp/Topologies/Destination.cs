@@ -49,7 +49,7 @@ internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.I
     /// <summary>The exchange for the messages that match no binding here; null without one.</summary>
     public string? Alternate => (Arguments.Find(AlternateArgument) ?? Policy?.Definition.Find(AlternateArgument))?.Text;
 
-    /// <summary>The user who has named that exchange.</summary>
+    /// <summary>The user who set the alternate exchange.</summary>
     public RouteOwner Owner { get; private set; } = new(record.Owner);
 
     /// <summary>The name of its delay queue; null unless it is a delayed exchange.</summary>
@@ -147,7 +147,7 @@ internal sealed class AmqpBinding(BindingRecord record)
     public long MemoryBytes => 600 + (100L * record.Key.AsSpan().Count('.')) + (4L * record.Key.Length) + (16L * record.Arguments.Length);
 }
 
-/// <summary>The user who has made a way for messages. The way works only while that user has the rights for it (decision 0022).</summary>
+/// <summary>The owner of a binding or an alternate exchange. It routes only while this user has the rights (decision 0022).</summary>
 /// <param name="caller">Empty if the cluster had no authorizer then.</param>
 internal sealed class RouteOwner(string caller)
 {

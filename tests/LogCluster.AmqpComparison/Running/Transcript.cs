@@ -3,7 +3,7 @@ using LogCluster.AmqpComparison.Wire;
 
 namespace LogCluster.AmqpComparison.Running;
 
-/// <summary>Collects the traffic of one step, in words that are the same for every run and server. Not thread-safe.</summary>
+/// <summary>Records the traffic of one step as text, with fixed names so that runs can be compared. Not thread-safe.</summary>
 internal sealed partial class Transcript(string prefix)
 {
     private readonly List<string> _sent = [];
