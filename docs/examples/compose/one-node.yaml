@@ -3,7 +3,7 @@
 name: logcluster-one-node
 services:
   kafka:
-    image: ${IMAGE:-logcluster:0.1.0}
+    image: ${IMAGE:-logcluster:0.9.0}
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     environment:
       LOGCLUSTER_AMQP_LISTENERS: PLAINTEXT://:5672

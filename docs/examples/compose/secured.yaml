@@ -5,7 +5,7 @@
 # All nodes share one volume here, which also has the key of the CA. In production, give a node only ca.pem and its own directory.
 name: logcluster-secured
 x-node: &node
-  image: ${IMAGE:-logcluster:0.1.0}
+  image: ${IMAGE:-logcluster:0.9.0}
   volumes: ["files:/var/lib/logcluster"]
   environment:
     LOGCLUSTER_BOOTSTRAP: node1:9092,node2:9092,node3:9092

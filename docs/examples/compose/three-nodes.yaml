@@ -13,7 +13,7 @@ x-settings: &settings
   LOGCLUSTER_BOOTSTRAP: localhost:19092 # for logctl in these containers
 services:
   node1:
-    image: ${IMAGE:-logcluster:0.1.0}
+    image: ${IMAGE:-logcluster:0.9.0}
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672"]
     volumes: ["node1:/var/lib/logcluster"]
     environment:
@@ -21,7 +21,7 @@ services:
       LOGCLUSTER_NODE_ID: 1
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node1:19092,CONTROLLER://node1:19093
   node2:
-    image: ${IMAGE:-logcluster:0.1.0}
+    image: ${IMAGE:-logcluster:0.9.0}
     ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672"]
     volumes: ["node2:/var/lib/logcluster"]
     environment:
@@ -29,7 +29,7 @@ services:
       LOGCLUSTER_NODE_ID: 2
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9093,PLAINTEXT://node2:19092,CONTROLLER://node2:19093
   node3:
-    image: ${IMAGE:-logcluster:0.1.0}
+    image: ${IMAGE:-logcluster:0.9.0}
     ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672"]
     volumes: ["node3:/var/lib/logcluster"]
     environment:

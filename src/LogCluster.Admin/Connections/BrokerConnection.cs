@@ -131,5 +131,5 @@ public sealed class BrokerConnection : IDisposable
 
     public void Dispose() => _client.Dispose();
 
-    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.1.0" };
+    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.9.0" };
 }

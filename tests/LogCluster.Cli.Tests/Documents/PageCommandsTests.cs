@@ -23,10 +23,10 @@ public sealed partial class PageCommandsTests : IDisposable
         "logcluster-VERSION-linux-x64/bin/logcluster",
         "export PATH=\"$PWD/artifacts/server:$PWD/artifacts/logctl:$PATH\"",
         // They need an engine for containers, where "make image-test" loads and runs both images.
-        "docker load --input artifacts/image/logcluster-0.1.0-image-amd64.tar.xz",
-        "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.1.0",
+        "docker load --input artifacts/image/logcluster-0.9.0-image-amd64.tar.xz",
+        "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.9.0",
         "docker exec kafka logctl health",
-        "docker load --input artifacts/image/logcluster-8.4.0-compat-0.1.0-image-amd64.tar.xz",
+        "docker load --input artifacts/image/logcluster-8.4.0-compat-0.9.0-image-amd64.tar.xz",
         // They need Kubernetes, where "make helm-test" tests the chart.
         "helm test mine",
         "helm rollback mine",
