@@ -15,20 +15,21 @@ public static class FindingText
             Finding.NoService => "Clients cannot read or write",
             Finding.NoBroker f => Advice.Explain(f.Cause).TrimEnd('.'),
             Finding.CheckFailed f => $"could not be checked: {Advice.Explain(f.Cause).TrimEnd('.')}",
-            Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {f.Total} brokers at the advertised address",
+            Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {Units.Count(f.Total, "broker")} at the advertised address",
             Finding.ClientsServed => "Clients can read and write",
-            Finding.PartitionsUnusable f => $"Clients cannot write to {f.Unwritable} of {f.Total} partitions{AlsoUnreadable(f)}",
+            Finding.PartitionsUnusable f =>
+                $"Clients cannot write to {f.Unwritable} of {Units.Count(f.Total, "partition")}{AlsoUnreadable(f)}",
             Finding.Leaderless f => Partitions(f.Partitions, "without a leader"),
             Finding.BelowMinInSync f => Partitions(f.Partitions, "below min.insync.replicas, so acks=all fails"),
-            Finding.UnderReplicated f => Partitions(f.Partitions, "under-replicated"),
-            Finding.LeadersElected f => f.Count == 0 ? "no partitions yet" : $"{f.Count} partitions have one",
+            Finding.UnderReplicated f => Partitions(f.Partitions, f.Partitions.Count == 1 ? "is under-replicated" : "are under-replicated"),
+            Finding.LeadersElected f => f.Count == 0 ? "no partitions yet" : All(f.Count, "partition", "has a leader", "have a leader"),
             Finding.CoordinatorsOffline f => (f.Count == f.Total ? "" : $"some {f.Kind.Noun}s ")
-                + $"could not be checked: no leader for {f.Count} of {f.Total} partitions of {f.Kind.Topic}",
+                + $"could not be checked: no leader for {f.Count} of {Units.Count(f.Total, "partition")} of {f.Kind.Topic}",
             Finding.InDoubt f => $"{f.Count} of them wait{(f.Count == 1 ? "s" : "")} for {Brokers(f.Absent)}: "
                 + "after recover-quorum or a restore, any replica may have the most records",
             Finding.UncleanElectionPossible f => $"to go on without {Brokers(f.Absent)}, and lose the records that no other broker has: "
                 + "logctl partitions elect-leader --all --unclean --execute",
-            Finding.AllInSync => "all are in sync",
+            Finding.AllInSync => "all replicas are in sync",
             Finding.SingleReplicas f => $"these topics have one replica, so they stop with its broker: {Excerpt.OfNames([.. f.Topics])}",
             Finding.Moving f => $"{Partitions(f.Partitions, "on the way to other brokers")}. See: logctl partitions moves",
             Finding.UnreachableFromHere f => $"broker {f.Broker.Id} runs, but {f.Broker.Address} cannot be reached from here",
@@ -36,46 +37,48 @@ public static class FindingText
                 $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. "
                     + "Files named *.damaged have the rest",
             Finding.ControllersUnknown => "this cluster does not describe its controllers",
-            Finding.NoActiveController f => "no controller leads" + (f.Total == 0 ? "" : $": {f.Responding} of {f.Total} respond"),
+            Finding.NoActiveController f => "no controller leads" + (f.Total == 0 ? "" : $": {Responding(f.Responding, f.Total)}"),
             Finding.ControllerSilent f => $"controller {f.Controller} does not respond",
             Finding.MajorityLost =>
                 "start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum",
             Finding.MajorityUnreachable =>
                 "the controllers may be down, or only out of reach: check on their machines that they run, then names and firewalls",
-            Finding.QuorumLed f => $"{f.Voters - f.Late.Count} of {f.Voters} respond, controller {f.Leader} leads in epoch {f.Epoch}"
+            Finding.QuorumLed f => $"{Responding(f.Voters - f.Late.Count, f.Voters)}, and controller {f.Leader} leads in epoch {f.Epoch}"
                 + string.Concat(f.Late.Select(late => $"; {Of(late)}")),
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds
                 ? $"controller {f.Id} last fetched from the leader {Units.Duration(seconds)} ago"
                 : $"controller {f.Id} has not fetched from the leader",
-            Finding.BrokersInService f => $"{f.Count} in service"
+            Finding.BrokersInService f => $"{Units.Count(f.Count, "broker")} in service"
                 + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
             Finding.DiskFull f => $"{f.Disk.Path} of broker {f.Disk.Broker} is {f.Disk.UsedPercent:0} % full, "
-                + $"{Units.Size(f.Disk.FreeBytes ?? 0)} are free",
+                + $"with {Units.Size(f.Disk.FreeBytes ?? 0)} free",
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
-            Finding.DisksInOrder f => $"{f.Count} log directories"
-                + (f.FullestPercent is null ? "" : $", the fullest disk is {f.FullestPercent:0} % full"),
-            Finding.CertificatesValid f => $"those of this listener are valid until {f.Until:u}",
-            Finding.CertificateExpiring f => $"that of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
-            Finding.NoInternalTopics => "none yet",
-            Finding.InternalTopicsInShape => "compacted and replicated",
+            Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")
+                + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full"),
+            Finding.CertificatesValid f => $"the certificates of this listener are valid until {f.Until:u}",
+            Finding.CertificateExpiring f =>
+                $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
+            Finding.NoInternalTopics => "no internal topics yet",
+            Finding.InternalTopicsInShape => "the internal topics are compacted and replicated",
             Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "
                 + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "the state of transactions")
                 + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
-            Finding.TooFewReplicas f => $"{f.Topic} has {f.Count} replica(s), but {f.Key} is {f.Wanted.Count}. "
+            Finding.TooFewReplicas f => $"{f.Topic} has {Units.Count(f.Count, "replica")}, but {f.Key} is {f.Wanted.Count}. "
                 + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
-            Finding.TransactionsUnknown => "this cluster does not list them",
-            Finding.NoLateTransaction => "none is late",
+            Finding.TransactionsUnknown => "this cluster does not list its transactions",
+            Finding.NoLateTransaction => "no transaction is overdue",
             Finding.TransactionLate f => $"{f.Id} has been open for {Units.Duration(f.OpenSeconds)}, "
-                + $"and read_committed consumers cannot read {f.WaitingCount} records behind it",
+                + $"and read_committed consumers cannot read {Units.Count(f.WaitingCount, "record")} behind it",
             Finding.NoTakeover => "no active controller responds, so no other node could take over",
             Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),
             Finding.MustNotStop f => f.Reason,
-            Finding.GroupsCounted f => $"{f.Count} groups, {f.Active} with members"
-                + (f.Behind > 0 ? $"; {f.Behind} behind for reasons not known yet, see: logctl groups diagnose" : ""),
+            Finding.GroupsCounted { Count: 0 } => "no groups yet",
+            Finding.GroupsCounted f => $"{Units.Count(f.Count, "group")}, {f.Active} with members"
+                + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
             Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
                 + (
@@ -88,11 +91,11 @@ public static class FindingText
             Finding.RightLost f => $"an owner of {f.Work} has lost a right: {f.Denial}. Grant it, or repeat the setting as another user",
             Finding.Ownerless f => $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. "
                 + "Repeat that setting as the user that should own it",
-            Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {f.Count} cron messages without an owner. Send them again",
-            Finding.ExchangesOnTime f => $"none of {f.Count} is late",
-            Finding.ExchangeNotDrained f =>
-                $"exchange {f.Name} has {f.Count} messages that Kafka would never deliver. Wait for them or cancel them: "
-                    + $"logctl exchanges pending {f.Name}",
+            Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Units.Count(f.Count, "cron message")} without an owner. "
+                + $"Send {Them(f.Count)} again",
+            Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
+            Finding.ExchangeNotDrained f => $"exchange {f.Name} has {Units.Count(f.Count, "message")} that Kafka would never deliver. "
+                + $"Wait for {Them(f.Count)} or cancel {Them(f.Count)}: logctl exchanges pending {f.Name}",
             Finding.ExchangesDrained f =>
                 "these exchanges are drained; keep their producers stopped, because Kafka only stores their records: "
                     + $"{Excerpt.OfNames([.. f.Names])}",
@@ -114,9 +117,21 @@ public static class FindingText
             _ => throw new UnreachableException($"{finding} has no sentence."),
         };
 
+    private static string All(int count, string noun, string singular, string plural) =>
+        count switch
+        {
+            1 => $"the only {noun} {singular}",
+            2 => $"both {noun}s {plural}",
+            _ => $"all {count} {noun}s {plural}",
+        };
+
+    private static string Responding(int count, int total) => $"{count} of {total} respond{(count == 1 ? "s" : "")}";
+
+    private static string Them(long count) => count == 1 ? "it" : "them";
+
     private static string AlsoUnreadable(Finding.PartitionsUnusable found) =>
         found.Unreadable == 0 ? ""
-        : found.Unreadable == found.Unwritable ? ", nor read them"
+        : found.Unreadable == found.Unwritable ? $", nor read {Them(found.Unreadable)}"
         : $", nor read {found.Unreadable} of them";
 
     private static string StateOf(BrokerState broker) =>
@@ -127,5 +142,5 @@ public static class FindingText
     private static string Brokers(IReadOnlyList<int> ids) => $"broker{(ids.Count == 1 ? "" : "s")} {string.Join(", ", ids)}";
 
     private static string Partitions(IReadOnlyList<TopicPartition> ids, string state) =>
-        $"{ids.Count} partition{(ids.Count == 1 ? "" : "s")} {state}: {Excerpt.OfNames([.. ids.Select(id => $"{id}")])}";
+        $"{Units.Count(ids.Count, "partition")} {state}: {Excerpt.OfNames([.. ids.Select(id => $"{id}")])}";
 }

@@ -16,7 +16,7 @@ public static class TraceText
                 $"by group {s.Group}, "
                     + $"which {(s.Committed is null ? "has no commit there" : $"is at offset {s.Committed}")}{Attempts(s.Attempts)}"
             ),
-            TraceStep.Pending s => ("pending", $"{s.State}; its time is {TimeText.ToIso(s.DueMs)}"),
+            TraceStep.Pending s => ("pending", $"{s.State}; it is due at {TimeText.ToIso(s.DueMs)}"),
             _ => ("not checked", ((TraceStep.Unchecked)step).Reason),
         };
 

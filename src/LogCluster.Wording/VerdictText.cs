@@ -90,7 +90,7 @@ public sealed record VerdictText(string Sentence, string? Next)
                 $"offsets reset {selected} --to latest"
             ),
             Condition.LostRecords => (
-                $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before it committed them",
+                $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which the log deleted before the group got there",
                 lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
             ),
             _ when diagnosed.Description.IsQueue && lag.EndOffset is not null => (

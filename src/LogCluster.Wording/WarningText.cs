@@ -21,7 +21,7 @@ public static class WarningText
             PlanWarning.MovedSinceChange =>
                 "The group has moved since then. It has read on, or a tool such as kafkajs has reset it as a member. "
                     + "The undo discards that, too.",
-            PlanWarning.NeverHadMembers => "Note: this group never had members. Consumers that assign partitions themselves go on reading.",
+            PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves go on reading.",
             PlanWarning.RecordsDeleted w =>
                 $"This deletes up to {Units.Count(w.Count, "record")} in {Units.Count(w.PartitionCount, "partition")}."
                     + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")} You cannot undo it.",

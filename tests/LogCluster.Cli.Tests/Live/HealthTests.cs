@@ -77,7 +77,7 @@ public sealed class HealthTests
         await using var node = await BrokerProcess.StartAsync("advertised.listeners=PLAINTEXT://broker.invalid:9092");
         var logctl = new Logctl(node.Bootstrap);
         Assert.Contains(
-            "Clients cannot reach 1 of 1 brokers at the advertised address",
+            "Clients cannot reach 1 of 1 broker at the advertised address",
             (await logctl.RunAsync("health --disk-full 100")).EndedWith(1).Output,
             StringComparison.Ordinal
         );
@@ -89,9 +89,9 @@ public sealed class HealthTests
         var health = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
             .EndedWith(1)
             .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
-        Assert.Contains("Clients cannot write to 1 of 1 partitions", health["clients"], StringComparison.Ordinal);
+        Assert.Contains("Clients cannot write to 1 of 1 partition", health["clients"], StringComparison.Ordinal);
         Assert.Contains(wrong.TrimEnd('.'), health["brokers"], StringComparison.Ordinal);
-        Assert.Contains("1 partitions have one", health["leaders"], StringComparison.Ordinal);
+        Assert.Contains("the only partition has a leader", health["leaders"], StringComparison.Ordinal);
         (await logctl.RunAsync("produce orders", "a")).Failed(1, wrong);
         (await logctl.RunAsync("consume orders")).Failed(1, wrong);
         (await logctl.RunAsync("groups describe billing")).Failed(1, wrong);

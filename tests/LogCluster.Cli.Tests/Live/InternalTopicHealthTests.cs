@@ -10,7 +10,7 @@ public sealed class InternalTopicHealthTests
         await using var cluster = await BrokerCluster.StartAsync();
         var logctl = new Logctl(cluster.Bootstrap);
         (await logctl.RunAsync("topics create __consumer_offsets --partitions 2 --replicas 1")).Succeeded();
-        await CureAsync(logctl, "__consumer_offsets has 1 replica(s), but offsets.topic.replication.factor is 3");
+        await CureAsync(logctl, "__consumer_offsets has 1 replica, but offsets.topic.replication.factor is 3");
     }
 
     private static async Task CureAsync(Logctl logctl, string problem)

@@ -30,7 +30,7 @@ public sealed class OwnersTests
         await using var secured = open.With([.. Secured, $"logcluster.http.listener={address}"]);
         await secured.StartAgainAsync();
         logctl = new(secured.Bootstrap);
-        await UntilHealthSaysAsync("uses secret-out without an owner", "1 cron messages without an owner");
+        await UntilHealthSaysAsync("uses secret-out without an owner", "1 cron message without an owner");
         await logctl.LinesAsync("produce secret-in", "goes on");
         await Wait.UntilAsync(async () => (await logctl.LinesAsync("consume secret-out")).Contains("goes on"));
 

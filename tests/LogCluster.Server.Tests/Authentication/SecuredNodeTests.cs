@@ -206,7 +206,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
             contexts
         ).OutputAsync();
         Assert.Contains(
-            "that of broker 1 expires at",
+            "the certificate of broker 1 expires at",
             (await new Tool(Executables.Logctl, "health", "--context", contexts).TryAsync()).Output,
             StringComparison.Ordinal
         );
