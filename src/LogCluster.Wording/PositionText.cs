@@ -25,7 +25,7 @@ public static class PositionText
         if (TimeText.TryParseTimeMs(text) is { } time)
             return new OffsetPosition.Since(time);
         // Some type -2h for two hours ago.
-        if (TimeText.TryParseDuration(text.TrimStart('-')) is { } ago)
+        if (Units.ParseDuration(text.TrimStart('-')) is { } ago)
             return new OffsetPosition.Since(DateTimeOffset.UtcNow.Subtract(ago).ToUnixTimeMilliseconds());
         return null;
     }

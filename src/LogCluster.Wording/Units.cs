@@ -1,15 +1,28 @@
 using System.Globalization;
+using System.Text.RegularExpressions;
 
 namespace LogCluster.Wording;
 
 /// <summary>Durations and sizes as people read and type them.</summary>
-public static class Units
+public static partial class Units
 {
     private const double SecondsPerMinute = 60;
 
     private const double SecondsPerHour = 3600;
 
     private const double SecondsPerDay = 86_400;
+
+    /// <summary>A hundred years. Longer settings mean "never", and are no duration that a person would type.</summary>
+    private const long DurationMsMax = 36_500 * 86_400_000L;
+
+    private static readonly (string Name, long Ms)[] TimeUnits =
+    [
+        ("day", 86_400_000),
+        ("h", 3_600_000),
+        ("min", 60_000),
+        ("s", 1_000),
+        ("ms", 1),
+    ];
 
     private static readonly string[] ByteUnits = ["B", "KB", "MB", "GB", "TB", "PB"];
 
@@ -25,6 +38,46 @@ public static class Units
         };
         return $"{Short(value)} {unit}";
     }
+
+    /// <summary>Prints a duration so that <see cref="ParseDuration"/> reads the same one: <c>7 days</c>, <c>1 h 30 min</c>.</summary>
+    public static string ExactDuration(long durationMs)
+    {
+        var parts = new List<string>();
+        foreach (var (name, unitMs) in TimeUnits)
+        {
+            if (durationMs / unitMs is > 0 and var count)
+                parts.Add(name == "day" ? $"{count} {(count == 1 ? "day" : "days")}" : $"{count} {name}");
+            durationMs %= unitMs;
+        }
+
+        return parts.Count == 0 ? "0 ms" : string.Join(' ', parts);
+    }
+
+    /// <summary>Reads <c>500ms</c>, <c>2h30m</c>, <c>7d</c>, <c>7 days</c>, or ISO 8601's <c>P1DT2H</c>. Null for anything else.</summary>
+    public static TimeSpan? ParseDuration(string text)
+    {
+        var match = (text.StartsWith('P') ? IsoDuration() : TypedDuration()).Match(text);
+        var totalMs = match
+            .Groups["number"]
+            .Captures.Zip(match.Groups["unit"].Captures)
+            .Sum(part => decimal.Parse(part.First.ValueSpan, CultureInfo.InvariantCulture) * MsOf(part.Second.Value));
+        return match.Success && totalMs <= DurationMsMax ? TimeSpan.FromTicks((long)(totalMs * TimeSpan.TicksPerMillisecond)) : null;
+    }
+
+    /// <summary>Prints the value of a key such as <c>retention.ms</c> as a duration. Other values, also -1, stay as they are.</summary>
+    public static string? ShowSetting(string key, string? value) =>
+        UnitMsOf(key) is { } unitMs
+        && long.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var count)
+        && count > 0
+        && count <= DurationMsMax / unitMs
+            ? ExactDuration(count * unitMs)
+            : value;
+
+    /// <summary>Turns a typed duration into a whole number in the unit of its key. Other values stay, for the cluster to judge.</summary>
+    public static string ParseSetting(string key, string value) =>
+        UnitMsOf(key) * TimeSpan.TicksPerMillisecond is { } unit && ParseDuration(value.Trim()) is { Ticks: var ticks } && ticks % unit == 0
+            ? (ticks / unit).ToString(CultureInfo.InvariantCulture)
+            : value;
 
     /// <summary>A number with its noun, such as <c>1 record</c> or <c>2 records</c>. Null becomes <c>some records</c>.</summary>
     public static string Count(long? count, string noun) => $"{count as object ?? "some"} {noun}{(count == 1 ? "" : "s")}";
@@ -55,4 +108,24 @@ public static class Units
 
     /// <summary>Prints a number with one decimal below ten, and none above.</summary>
     private static string Short(double value) => value.ToString(Math.Abs(value) < 9.95 ? "0.#" : "0", CultureInfo.InvariantCulture);
+
+    /// <summary>Kafka's keys end with their unit.</summary>
+    private static long? UnitMsOf(string key) =>
+        key.Split('.')[^1] is ("ms" or "seconds" or "minutes" or "hours") and var unit ? MsOf(unit) : null;
+
+    private static long MsOf(string unit) =>
+        unit == "ms" ? 1 : Array.Find(TimeUnits, known => known.Name[0] == char.ToLowerInvariant(unit[0])).Ms;
+
+    [GeneratedRegex(
+        @"^P(?=.)((?<number>[0-9]{1,12})(?<unit>D))?(T(?=.)((?<number>[0-9]{1,12})(?<unit>H))?((?<number>[0-9]{1,12})(?<unit>M))?"
+            + @"((?<number>[0-9]{1,12}(\.[0-9]{1,6})?)(?<unit>S))?)?$",
+        RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex IsoDuration();
+
+    [GeneratedRegex(
+        @"^((?<number>[0-9]{1,12}(\.[0-9]{1,6})?) ?(?<unit>ms|s|seconds?|m|min|minutes?|h|hours?|d|days?) ?)+$",
+        RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex TypedDuration();
 }

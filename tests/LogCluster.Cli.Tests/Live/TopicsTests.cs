@@ -154,7 +154,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("topics create x --assignment 1 --partitions 2", "--assignment determines")]
     [InlineData("topics alter x", "Specify a change")]
     [InlineData("topics list --output xml", "table, json, jsonl, csv")]
-    [InlineData("topics list --timeout 0", "between 1 and 3600")]
+    [InlineData("topics list --timeout 0", "from 1s to 1h")]
     [InlineData("topics describe --watch never", "number of seconds")]
     public async Task A_wrong_command_line_does_nothing(string typed, string because) => (await Logctl.RunAsync(typed)).Failed(2, because);
 }

@@ -115,7 +115,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         );
         var settings = directory.Write("settings.properties", "# hours\nretention.ms=7200000\n");
         (await Logctl.RunAsync($"config --alter --entity-name {name} --entity-type topics --add-config-file {settings}")).Succeeded();
-        Assert.Contains("7200000", (await Logctl.RunAsync($"config describe topic/{name}")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains("2 h", (await Logctl.RunAsync($"config describe topic/{name}")).Succeeded().Output, StringComparison.Ordinal);
         (await Logctl.RunAsync("config --describe --broker-defaults")).Succeeded();
     }
 

@@ -37,10 +37,12 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public ClusterTarget Target => ClusterTarget.Of(parsed, common);
 
+    public TimeSpan Timeout => parsed.GetValue(common.Timeout) ?? TimeSpan.FromSeconds(30);
+
     public AdminClient Admin =>
         _admin ??= Connect(
             Target,
-            TimeSpan.FromSeconds(parsed.GetValue(common.TimeoutSeconds)),
+            Timeout,
             ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {SafeText.Escape(awaited)}") : null
         );
 
@@ -72,7 +74,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
                 "--bootstrap",
                 string.Join(',', Cluster.Addresses),
                 "--timeout",
-                $"{parsed.GetValue(common.TimeoutSeconds)}",
+                $"{(long)Timeout.TotalMilliseconds}ms",
                 .. Target.ClientFile is { } file ? [common.ClientFile.Name, file] : Array.Empty<string>(),
                 .. words,
             ]);

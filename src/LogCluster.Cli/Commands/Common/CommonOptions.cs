@@ -39,12 +39,12 @@ internal sealed class CommonOptions
             Recursive = true,
         };
 
-    public Option<int> TimeoutSeconds { get; } =
+    public Option<TimeSpan?> Timeout { get; } =
         new("--timeout")
         {
-            Description = "How many seconds to wait for the cluster.",
-            HelpName = "SECONDS",
-            DefaultValueFactory = _ => 30,
+            Description = "How long to wait for the cluster (5s, 2m). Default: 30s.",
+            HelpName = "DURATION",
+            CustomParser = result => TypedDuration.ParseUpTo(TimeSpan.FromHours(1), "--timeout", result),
             Recursive = true,
         };
 
@@ -60,11 +60,6 @@ internal sealed class CommonOptions
     {
         Output.HelpName = OutputFormats.Names;
         Output.CompletionSources.Add(OutputFormats.Names.Split('|'));
-        TimeoutSeconds.Validators.Add(result =>
-        {
-            if (result.Tokens.Count == 1 && int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is < 1 or > 3600)
-                result.AddError("--timeout must be between 1 and 3600 seconds.");
-        });
     }
 
     /// <summary>The file that <c>logctl context</c> reads and writes.</summary>
@@ -78,7 +73,7 @@ internal sealed class CommonOptions
         root.Options.Add(Bootstrap);
         root.Options.Add(Context);
         root.Options.Add(ClientFile);
-        root.Options.Add(TimeoutSeconds);
+        root.Options.Add(Timeout);
         root.Options.Add(Output);
     }
 }

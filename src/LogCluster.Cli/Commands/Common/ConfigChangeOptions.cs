@@ -9,7 +9,7 @@ namespace LogCluster.Cli.Commands.Common;
 /// <summary>The options that change configuration.</summary>
 internal sealed class ConfigChangeOptions
 {
-    public Option<string[]> Set { get; } = NamedValues.Option("--set", "Sets the value of a key; repeatable.");
+    public Option<string[]> Set { get; } = NamedValues.Option("--set", "Sets the value of a key, such as retention.ms=7d; repeatable.");
 
     public Option<string[]> Unset { get; } = Parameter.Repeatable("--unset", "NAME", "Resets a key to its default; repeatable.");
 
@@ -22,7 +22,7 @@ internal sealed class ConfigChangeOptions
         List<ConfigChange> changes =
         [
             .. NamedValues
-                .Parse("--set", context.Get(Set))
+                .ParseSettings("--set", context.Get(Set))
                 .Select(entry => new ConfigChange(entry.Key, ConfigChange.SetOperation, entry.Value)),
             .. (context.Get(Unset) ?? []).Select(name => new ConfigChange(name, ConfigChange.DeleteOperation, null)),
             .. NamedValues

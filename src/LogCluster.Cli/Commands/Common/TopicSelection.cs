@@ -104,6 +104,10 @@ internal static class NamedValues
 {
     public static Option<string[]> Option(string name, string description) => Parameter.Repeatable(name, "NAME=VALUE", description);
 
+    /// <summary>Parses settings, whose values may be durations: <c>retention.ms=7d</c>.</summary>
+    public static IReadOnlyList<KeyValuePair<string, string>> ParseSettings(string option, IEnumerable<string>? values) =>
+        [.. Parse(option, values).Select(entry => KeyValuePair.Create(entry.Key, Units.ParseSetting(entry.Key, entry.Value)))];
+
     public static IReadOnlyList<KeyValuePair<string, string>> Parse(string option, IEnumerable<string>? values)
     {
         var parsed = new List<KeyValuePair<string, string>>();

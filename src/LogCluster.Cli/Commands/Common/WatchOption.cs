@@ -1,39 +1,33 @@
 using System.CommandLine;
-using System.Globalization;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary><c>--watch [SECONDS]</c>: repeats the output of a command until Ctrl-C.</summary>
+/// <summary><c>--watch [DURATION]</c>: repeats the output of a command until Ctrl-C.</summary>
 internal static class WatchOption
 {
     private const int DefaultSeconds = 2;
 
-    public static Option<int?> Create() =>
+    public static Option<TimeSpan?> Create() =>
         new("--watch", "-w")
         {
-            Description = $"Repeats the output every SECONDS ({DefaultSeconds} without a number), until Ctrl-C.",
-            HelpName = "SECONDS",
+            Description = $"Repeats the output at this interval until Ctrl-C. Default: {DefaultSeconds}s.",
+            HelpName = "DURATION",
             Arity = ArgumentArity.ZeroOrOne,
             CustomParser = result =>
-            {
-                if (result.Tokens.Count == 0)
-                    return DefaultSeconds;
-                if (int.TryParse(result.Tokens[0].Value, out var seconds) && seconds is >= 1 and <= 86_400)
-                    return seconds;
-                result.AddError($"--watch {result.Tokens[0].Value}: use a number of seconds from 1 to 86400, such as 5.");
-                return null;
-            },
+                result.Tokens.Count == 0
+                    ? TimeSpan.FromSeconds(DefaultSeconds)
+                    : TypedDuration.ParseUpTo(TimeSpan.FromDays(1), "--watch", result),
         };
 
-    public static async Task RunAsync(CommandContext context, Option<int?> watch, Func<Task> show)
+    public static async Task RunAsync(CommandContext context, Option<TimeSpan?> watch, Func<Task> show)
     {
-        var seconds = context.IsGiven(watch) ? context.Get(watch) : null;
+        var interval = context.IsGiven(watch) ? context.Get(watch) : null;
         for (var isFirst = true; ; isFirst = false)
         {
-            if (seconds is not null && !Console.IsOutputRedirected)
+            if (interval is not null && !Console.IsOutputRedirected)
                 await context.Output.WriteAsync("\u001b[2J\u001b[H");
             try
             {
@@ -46,12 +40,12 @@ internal static class WatchOption
             }
 
             await context.Output.FlushAsync();
-            if (seconds is null)
+            if (interval is null)
                 return;
             context.ReportGaps();
             try
             {
-                await Task.Delay(TimeSpan.FromSeconds(seconds.Value), context.Cancellation);
+                await Task.Delay(interval.Value, context.Cancellation);
             }
             catch (OperationCanceledException)
             {
@@ -67,9 +61,7 @@ internal static class WaitOption
 {
     /// <summary>Parses the duration. A number without a unit means seconds.</summary>
     public static TimeSpan Parse(string text) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var seconds)
-            ? TimeSpan.FromSeconds(seconds)
-            : TimeText.TryParseDuration(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
+        TypedDuration.TryParse(text) ?? throw new WrongCommandLineException($"--wait {text}: use a duration such as 90s or 5m.");
 
     /// <summary>Repeats a change while no broker responds, or while it fails in a way that <paramref name="passes"/> by itself.</summary>
     public static async Task<T> RetryAsync<T>(RetryDelay delay, Func<Task<T>> change, Func<AdminException, bool> passes)

@@ -34,8 +34,7 @@ internal static class GroupsDiagnoseCommand
         }.WithAction(common, async context =>
         {
             TimeSpan? observation = context.Get(observe) is { } text
-                ? TimeText.TryParseDuration(text)
-                    ?? throw new WrongCommandLineException($"--observe {text}: use a duration such as 30s or 5m.")
+                ? Units.ParseDuration(text) ?? throw new WrongCommandLineException($"--observe {text}: use a duration such as 30s or 5m.")
                 : null;
             var groups = await context.Admin.Groups.DescribeManyAsync(context.Get(names), context.Cancellation);
             var diagnosed = await new GroupDiagnosis(context.Admin, context.Cancellation).RunAsync(groups, observation);

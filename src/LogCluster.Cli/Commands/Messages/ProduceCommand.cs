@@ -36,7 +36,7 @@ internal static class ProduceCommand
         var topic = await context.Cluster.RequireTopicAsync(context.Get(options.Topic));
         if (context.Get(options.Delay) is { } delay)
         {
-            var time = TimeText.TryParseDuration(delay)
+            var time = Units.ParseDuration(delay)
                 ?? throw new WrongCommandLineException($"--delay {delay} is not a duration such as 90s, 30m or 7d.");
             layout = layout with
             {

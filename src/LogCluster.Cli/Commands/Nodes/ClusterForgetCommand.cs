@@ -25,7 +25,7 @@ internal static class ClusterForgetCommand
             "forget",
             "Removes stopped nodes from the cluster. Waits until --timeout for their stop, and refuses if they have partitions.",
             "logctl cluster forget 4 5",
-            "logctl cluster forget 4- --timeout 300"
+            "logctl cluster forget 4- --timeout 5m"
         );
         nodes.AddTo(command);
         return command.WithChange(common, async context =>

@@ -42,7 +42,7 @@ internal static class ExchangesCommand
         }.AcceptOnlyFromAmong("direct", "fanout", "topic", "headers");
         var bindings = Parameter.WithValue<string[]>("--bind", "BINDING", $"{BindingHelp}; repeatable.");
         var partitions = Parameter.WithValue<int?>("--partitions", "N", "The number cannot change later. Default: that of the cluster.");
-        var config = NamedValues.Option("--config", "Another setting, such as exchange.deduplication.window.ms=600000; repeatable.");
+        var config = NamedValues.Option("--config", "Another setting, such as exchange.deduplication.window.ms=10m; repeatable.");
         return new LogctlCommand(
             "create",
             "Creates an exchange.",
@@ -69,7 +69,7 @@ internal static class ExchangesCommand
                 context.Get(type)!,
                 bound,
                 context.Get(partitions),
-                NamedValues.Parse("--config", context.Get(config))
+                NamedValues.ParseSettings("--config", context.Get(config))
             );
             using var rows = context.Rows("exchange", "type", "bindings");
             rows.Write(exchange, settings[ExchangeClient.TypeKey], settings[ExchangeClient.BindingsKey]);

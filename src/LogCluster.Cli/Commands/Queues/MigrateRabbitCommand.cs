@@ -36,8 +36,8 @@ internal static class MigrateRabbitCommand
             execute,
         }.WithChange(common, async context =>
         {
-            using var source = from.Open(context, common);
-            using var target = to.Open(context, common);
+            using var source = from.Open(context);
+            using var target = to.Open(context);
             var plan = await MigrationPlan.ReadAsync(source, target, context.Get(hosts)!, context.Cancellation);
             var selected = Select(plan, context.Get(queues)!);
             foreach (var remark in plan.Remarks)
@@ -122,7 +122,7 @@ internal static class MigrateRabbitCommand
         public Option<string?> Api { get; } =
             Parameter.WithValue<string?>($"--{name}-api", "URL", $"The management API of the {role}. Default: its port plus 10000.");
 
-        public AmqpSide Open(CommandContext context, CommonOptions common)
+        public AmqpSide Open(CommandContext context)
         {
             var address = Parse(context.Get(Address), Address, "amqp");
             if (address.PathAndQuery != "/" || address.UserInfo.Split(':').Length > 2)
@@ -131,7 +131,7 @@ internal static class MigrateRabbitCommand
                 address,
                 context.Get(Api) is { } api ? Parse(api, Api, "http") : null,
                 Environment.GetEnvironmentVariable(VariableOf(name)),
-                TimeSpan.FromSeconds(context.Get(common.TimeoutSeconds))
+                context.Timeout
             );
         }
 

@@ -103,16 +103,21 @@ internal static class ConfigDescribeCommand
             object?[] values =
             [
                 config.Name,
-                Shown(config.Value),
+                Shown(config.Name, config.Value),
                 Name(Sources, config.ConfigSource),
                 Name(Types, config.ConfigType),
                 config.ReadOnly,
-                config.Synonyms.Select(synonym => $"{synonym.Name}={Shown(synonym.Value)} ({Name(Sources, synonym.Source)})").ToList(),
+                config
+                    .Synonyms.Select(synonym => $"{synonym.Name}={Shown(synonym.Name, synonym.Value)} ({Name(Sources, synonym.Source)})")
+                    .ToList(),
             ];
             rows.Write(withDocumentation ? [.. values, config.Documentation] : values);
 
             // Apache Kafka sends the passwords in URLs.
-            string? Shown(string? value) => config.IsSensitive ? Secrets.Hidden : Secrets.HideInUrl(value);
+            string? Shown(string key, string? value) =>
+                config.IsSensitive
+                    ? Secrets.Hidden
+                    : Secrets.HideInUrl(context.Format == OutputFormat.Table ? Units.ShowSetting(key, value) : value);
         }
     }
 
@@ -130,8 +135,8 @@ internal static class ConfigAlterCommand
         return new LogctlCommand(
             "alter",
             "Changes single keys and keeps the others.",
-            "logctl config alter topic/orders --set retention.ms=86400000 --unset segment.ms",
-            "logctl config alter broker --set log.retention.ms=604800000",
+            "logctl config alter topic/orders --set retention.ms=1d --unset segment.ms",
+            "logctl config alter broker --set log.retention.ms=7d",
             "logctl config alter topic/orders --append cleanup.policy=compact --validate-only"
         )
         {

@@ -34,7 +34,7 @@ internal static class TopicsAnalyzeCommand
             by,
         }.WithAction(common, async context =>
         {
-            if (TimeText.TryParseDuration(context.Get(last)!) is not { TotalSeconds: > 0 } period)
+            if (Units.ParseDuration(context.Get(last)!) is not { TotalSeconds: > 0 } period)
                 throw new WrongCommandLineException($"--last {context.Get(last)}: use a duration such as 10m or 1h.");
             var wanted = context.Get(names);
             var metadata = await context.Cluster.DescribeAsync(wanted.Length == 0 ? null : wanted);

@@ -19,7 +19,7 @@ internal static class TopicsApplyCommand
         var file = new Argument<FileInfo>("file")
         {
             Description =
-                "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": 86400000}}]. "
+                "JSON: [{\"name\": \"orders\", \"partitions\": 12, \"replicas\": 3, \"config\": {\"retention.ms\": \"7d\"}}]. "
                 + "Only the name is required. An entry {\"group\": \"workers\", \"config\": {...}} configures a group.",
         };
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
@@ -155,7 +155,7 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
                     break;
                 case "config":
                     foreach (var setting in field.Value.EnumerateObject())
-                        config[setting.Name] = setting.Value.ToString();
+                        config[setting.Name] = Units.ParseSetting(setting.Name, setting.Value.ToString());
                     break;
                 default:
                     throw new FormatException($"a topic has a name, partitions, replicas and a config, but no {field.Name}.");

@@ -203,7 +203,7 @@ internal static class OffsetTime
             "-3" or "max-timestamp" => OffsetClient.MaxTimestamp,
             _ => TimeText.TryParseTimeMs(text)
                 ?? (
-                    TimeText.TryParseDuration(text) is { } ago
+                    Units.ParseDuration(text) is { } ago
                         ? DateTimeOffset.UtcNow.Subtract(ago).ToUnixTimeMilliseconds()
                         : throw new WrongCommandLineException($"--time {text}: use {Help}.")
                 ),

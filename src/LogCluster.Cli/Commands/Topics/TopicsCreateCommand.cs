@@ -44,7 +44,7 @@ internal static class TopicsCreateCommand
             var layout = new TopicLayout(
                 context.Get(partitions),
                 context.Get(replicas),
-                NamedValues.Parse("--config", context.Get(configs)),
+                NamedValues.ParseSettings("--config", context.Get(configs)),
                 assigned
             );
             var outcomes = await context.Admin.Topics.CreateAsync(context.Get(names), layout, context.Get(validate));
@@ -70,7 +70,7 @@ internal static class TopicsAlterCommand
             "alter",
             "Changes a topic.",
             "logctl topics alter orders --partitions 24",
-            "logctl topics alter orders --set retention.ms=86400000 --unset segment.ms --append cleanup.policy=compact"
+            "logctl topics alter orders --set retention.ms=1d --unset segment.ms --append cleanup.policy=compact"
         )
         {
             typed,

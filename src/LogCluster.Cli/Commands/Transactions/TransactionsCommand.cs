@@ -97,7 +97,7 @@ internal static class TransactionsListCommand
     private static TimeSpan? ParseAge(string? text) =>
         text is null
             ? null
-            : TimeText.TryParseDuration(text)
+            : Units.ParseDuration(text)
                 ?? (
                     long.TryParse(text, out var milliseconds) && milliseconds >= 0
                         ? TimeSpan.FromMilliseconds(milliseconds)
