@@ -1,4 +1,5 @@
 using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Rules;
 using LogCluster.Security.Sasl;
@@ -13,6 +14,7 @@ namespace LogCluster.Testing;
 internal sealed class ClusterSetup
 {
     private const int NodeCountMax = 9;
+    private const int GroupIntervalMs = 100;
 
     private readonly TestClusterOptions _options;
 
@@ -26,7 +28,7 @@ internal sealed class ClusterSetup
         _options = options;
         _fixed["process.roles"] = "broker,controller";
         _fixed["logcluster.cluster.id"] = Uuid.Random(Random.Shared).ToString();
-        _fixed["listener.security.protocol.map"] = $"CLIENT:{Protocol},BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT";
+        _fixed["listener.security.protocol.map"] = $"CLIENT:{Protocol},CONTAINER:{Protocol},BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT";
         _fixed["socket.request.max.bytes"] = $"{new TcpNetworkOptions().FrameBytesMax}";
         _fixed["inter.broker.listener.name"] = "BROKER";
         _fixed["controller.listener.names"] = "CONTROLLER";
@@ -34,8 +36,9 @@ internal sealed class ClusterSetup
         {
             _fixed["sasl.enabled.mechanisms"] = "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN";
             var passwords = options.Users.Select(user => $"{Quoted($"user_{user.Key}")}={Quoted(user.Value)}");
-            _fixed["listener.name.client.plain.sasl.jaas.config"] =
-                $"org.apache.kafka.common.security.plain.PlainLoginModule required {string.Join(' ', passwords)};";
+            foreach (var listener in options.HostForContainers is null ? ["client"] : new[] { "client", "container" })
+                _fixed[$"listener.name.{listener}.plain.sasl.jaas.config"] =
+                    $"org.apache.kafka.common.security.plain.PlainLoginModule required {string.Join(' ', passwords)};";
             _fixed["logcluster.initial.scram.users"] = string.Join(
                 ';',
                 options.Users.Select(user => ScramNotation.Of(user.Key, user.Value))
@@ -55,6 +58,8 @@ internal sealed class ClusterSetup
             CaCertificatePem = authority.CertificatePem;
             _fixed["ssl.keystore.type"] = "PEM";
             _fixed["ssl.keystore.key"] = authority.Issue("localhost");
+            if (options.HostForContainers is { } host)
+                _fixed["listener.name.container.ssl.keystore.key"] = authority.Issue(host);
         }
     }
 
@@ -70,6 +75,8 @@ internal sealed class ClusterSetup
         {
             { NodeCount: < 1 or > NodeCountMax } => $"NodeCount is {options.NodeCount}, but must be between 1 and {NodeCountMax}.",
             { SuperUser: { } name } when !options.Users.ContainsKey(name) => $"The super user {name} is not among the users.",
+            { HostForContainers: { } host } when Uri.CheckHostName(host) is not (UriHostNameType.Dns or UriHostNameType.IPv4) =>
+                $"HostForContainers is \"{host}\", but must be a name or an IPv4 address, without a port.",
             _ when options.Users.Keys.Any(name => name.Length == 0 || name.Any(",;= \"]".Contains)) =>
                 "The name of a user cannot be empty, or have a space or one of , ; = \" ]",
             _ => null,
@@ -86,6 +93,13 @@ internal sealed class ClusterSetup
             ["advertised.listeners"] = listeners,
             ["controller.quorum.voters"] = string.Join(',', all.Select(voter => $"{voter.Id}@{voter.ForControllers.Address}")),
         };
+        if (node.ForContainers is var (kafka, amqp))
+        {
+            settings["listeners"] += $",CONTAINER://{kafka.Address}";
+            settings["advertised.listeners"] += $",CONTAINER://{AddressesForContainers(node).Kafka}";
+            settings["amqp.listeners"] += $",CONTAINER://{amqp.Address}";
+        }
+
         foreach (var (key, value) in _options.Settings)
         {
             if (!settings.TryAdd(key, value))
@@ -121,6 +135,14 @@ internal sealed class ClusterSetup
 
         yield return ("group.initial.rebalance.delay.ms", 0);
         yield return ("group.streams.initial.rebalance.delay.ms", 0);
+        foreach (var protocol in (string[])["consumer", "share", "streams"])
+        {
+            // A partition needs two heartbeats to change its owner.
+            yield return ($"group.{protocol}.heartbeat.interval.ms", GroupIntervalMs);
+            yield return ($"group.{protocol}.min.heartbeat.interval.ms", GroupIntervalMs);
+            yield return ($"group.{protocol}.assignment.interval.ms", 0);
+        }
+
         // Clients stamp records by the real clock. After a step of a week, the usual retention would delete them as they arrive.
         yield return ("log.retention.hours", -1);
         yield return ("log.initial.task.delay.ms", 0);
@@ -142,6 +164,8 @@ internal sealed class ClusterSetup
         {
             ["bootstrap.servers"] = bootstrapServers,
             ["security.protocol"] = Protocol,
+            // Not heartbeat.interval.ms: with it, librdkafka refuses group.protocol=consumer.
+            ["auto.commit.interval.ms"] = $"{GroupIntervalMs}",
         };
         if (CaCertificatePem is not null)
             settings["ssl.ca.pem"] = CaCertificatePem;
@@ -153,12 +177,15 @@ internal sealed class ClusterSetup
         return settings;
     }
 
-    public Uri AmqpUriOf(Machine node, string? user)
+    public (PeerAddress Kafka, PeerAddress Amqp) AddressesForContainers(Machine node) =>
+        _options.HostForContainers is { } host && node.ForContainers is var (kafka, amqp)
+            ? (new(host, kafka.Address.Port), new(host, amqp.Address.Port))
+            : throw new InvalidOperationException("Set TestClusterOptions.HostForContainers, so that containers can reach the cluster.");
+
+    public Uri AmqpUriOf(PeerAddress address, string? user)
     {
         var (name, password) = LoginOf(user) ?? ("guest", "guest");
-        return new(
-            $"{(_options.UseTls ? "amqps" : "amqp")}://{Uri.EscapeDataString(name)}:{Uri.EscapeDataString(password)}@{node.ForAmqp.Address}"
-        );
+        return new($"{(_options.UseTls ? "amqps" : "amqp")}://{Uri.EscapeDataString(name)}:{Uri.EscapeDataString(password)}@{address}");
     }
 
     private (string Name, string Password)? LoginOf(string? user) =>

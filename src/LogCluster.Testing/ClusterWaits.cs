@@ -83,6 +83,9 @@ internal sealed class ClusterWaits(IReadOnlyList<TestNode> nodes, TimeSpan timeo
         }
     }
 
+    public Task ForConsumersAsync(string group, string topic, int memberCount, CancellationToken cancellation) =>
+        PollAsync(new ConsumersCheck(nodes, group, topic, memberCount).RunAsync, cancellation);
+
     public Task ForGroupAsync(string group, string topic, CancellationToken cancellation)
     {
         SortedDictionary<TopicPartition, ListedOffset>? ends = null;

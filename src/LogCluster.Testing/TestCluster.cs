@@ -22,6 +22,11 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>The value for <c>bootstrap.servers</c>: the addresses of all nodes, with commas between them.</summary>
     public string BootstrapServers => string.Join(',', _nodes.Select(node => node.Address));
 
+    /// <summary>The value for <c>bootstrap.servers</c> in a container. TLS and users are the same.</summary>
+    /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
+    public string BootstrapServersForContainers =>
+        string.Join(',', _nodes.Select(node => _setup.AddressesForContainers(node.Machine).Kafka));
+
     /// <summary>The nodes, in the order of their ids.</summary>
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
@@ -58,7 +63,7 @@ public sealed class TestCluster : IAsyncDisposable
         {
             for (var id = 1; id <= options.NodeCount; id++)
             {
-                var machine = new Machine(id, cluster._clock);
+                var machine = new Machine(id, cluster._clock, servesContainers: options.HostForContainers is not null);
                 machines.Add(machine);
                 cluster._nodes.Add(
                     new(machine, () => new(machine, machines, cluster._setup.OfNode(machine, machines), new(machine, log)), options.Timeout)
@@ -76,7 +81,10 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Everything that Confluent.Kafka or another client on librdkafka needs to connect: addresses, TLS and login.</summary>
+    /// <summary>
+    /// Everything that Confluent.Kafka or another client on librdkafka needs to connect: addresses, TLS and login. With it, a consumer
+    /// commits every 100 ms.
+    /// </summary>
     /// <param name="user">
     /// One of <see cref="TestClusterOptions.Users"/>. Null for the super user, or else the first user, if there is one.
     /// </param>
@@ -89,7 +97,16 @@ public sealed class TestCluster : IAsyncDisposable
     /// <param name="node">Null for the first node.</param>
     /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
     /// <exception cref="ArgumentException">There is no such user.</exception>
-    public Uri AmqpUri(string? user = null, TestNode? node = null) => _setup.AmqpUriOf((node ?? _nodes[0]).Machine, user);
+    public Uri AmqpUri(string? user = null, TestNode? node = null) => _setup.AmqpUriOf((node ?? _nodes[0]).Machine.ForAmqp.Address, user);
+
+    /// <summary>Like <see cref="AmqpUri"/>, for a client in a container.</summary>
+    /// <param name="user">As for <see cref="AmqpUri"/>.</param>
+    /// <param name="node">Null for the first node.</param>
+    /// <returns>For example <c>amqp://guest:guest@host.docker.internal:40126</c>.</returns>
+    /// <exception cref="ArgumentException">There is no such user.</exception>
+    /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
+    public Uri AmqpUriForContainers(string? user = null, TestNode? node = null) =>
+        _setup.AmqpUriOf(_setup.AddressesForContainers((node ?? _nodes[0]).Machine).Amqp, user);
 
     /// <summary>Creates a topic. Without this call, the first producer creates it with one partition.</summary>
     /// <param name="name">The name of the topic.</param>
@@ -129,9 +146,28 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
+    /// Waits until the consumers of a group have all partitions of a topic, and know where to start in each. The group then gets every
+    /// record that you send, even with <c>auto.offset.reset=latest</c>. The consumers must poll meanwhile.
+    /// </summary>
+    /// <param name="group">The id of the group. It need not exist yet.</param>
+    /// <param name="topic">The name of the topic.</param>
+    /// <param name="memberCount">How many members the group must have at least.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    /// <returns>A task that completes when the group is ready for records.</returns>
+    /// <exception cref="TimeoutException">
+    /// <see cref="TestClusterOptions.Timeout"/> has passed. The message says what was missing.
+    /// </exception>
+    public Task WaitForConsumersAsync(string group, string topic, int memberCount = 1, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(group);
+        ArgumentException.ThrowIfNullOrEmpty(topic);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(memberCount);
+        return _waits.ForConsumersAsync(group, topic, memberCount, cancellationToken);
+    }
+
+    /// <summary>
     /// Waits until a group has committed every record that the topic has now; a share group, until it is done with them. Transaction
-    /// markers and aborted records do not count. With automatic commits, lower the consumer's <c>auto.commit.interval.ms</c> from its five
-    /// seconds.
+    /// markers and aborted records do not count. Call it after you send; before, call <see cref="WaitForConsumersAsync"/>.
     /// </summary>
     /// <param name="group">The id of the group. It need not exist yet.</param>
     /// <param name="topic">The name of the topic.</param>

@@ -20,6 +20,12 @@ public sealed class TestClusterOptions
     public string? SuperUser { get; init; }
 
     /// <summary>
+    /// The name under which containers reach this computer, such as <c>host.docker.internal</c>. Each node then opens two more ports, on
+    /// all IPv4 addresses, so other computers may reach them too. Null, the default, keeps the cluster on loopback.
+    /// </summary>
+    public string? HostForContainers { get; init; }
+
+    /// <summary>
     /// Settings of every node, as in Kafka's <c>server.properties</c>. The cluster chooses ids, roles, listeners and voters itself.
     /// </summary>
     public IDictionary<string, string> Settings { get; } = new Dictionary<string, string>(StringComparer.Ordinal);

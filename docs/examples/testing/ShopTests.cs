@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Confluent.Kafka;
 using LogCluster.Testing;
 using Microsoft.Extensions.Hosting;
+using RabbitMQ.Client;
 using Streamiz.Kafka.Net;
 using Streamiz.Kafka.Net.SerDes;
 using Wolverine;
@@ -44,12 +45,13 @@ public sealed class ShopTests(ITestOutputHelper output)
                     .ConfigureConsumer(consumer =>
                     {
                         consumer.GroupId = "billing";
-                        consumer.AutoOffsetReset = AutoOffsetReset.Earliest;
+                        consumer.AutoOffsetReset = AutoOffsetReset.Latest;
                         consumer.AutoCommitIntervalMs = 100;
                     })
                     .ProcessInline();
             })
             .StartAsync();
+        await kafka.WaitForConsumersAsync("billing", "orders");
 
         await host.MessageBus().PublishAsync(new OrderPlaced(17));
         await kafka.WaitForGroupAsync("billing", "orders");
@@ -85,6 +87,19 @@ public sealed class ShopTests(ITestOutputHelper output)
         await kafka.WaitForGroupAsync("shouter", "words");
 
         Assert.Equal("HELLO", FirstValue(kafka, "shouts"));
+    }
+
+    [Fact]
+    public async Task A_message_of_RabbitMQs_client_reaches_a_Kafka_consumer()
+    {
+        await using var kafka = await TestCluster.StartAsync(log: output.WriteLine);
+        await using var connection = await new ConnectionFactory { Uri = kafka.AmqpUri() }.CreateConnectionAsync();
+        await using var channel = await connection.CreateChannelAsync();
+        await channel.QueueDeclareAsync("parcels", durable: true, exclusive: false, autoDelete: false);
+
+        await channel.BasicPublishAsync(exchange: "", routingKey: "parcels", "ship order 17"u8.ToArray());
+
+        Assert.Equal("ship order 17", FirstValue(kafka, "parcels"));
     }
 
     private static string? FirstValue(TestCluster kafka, string topic)

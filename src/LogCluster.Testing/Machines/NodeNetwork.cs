@@ -15,7 +15,14 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
     public IFrameListener Listen(PeerAddress address)
     {
         var port = Self.Find(address) ?? throw new IOException($"A test cluster cannot listen on {address}.");
-        return Handles.Add(port.Listen(channel => Own(channel, Handles)));
+        return Handles.Add(port.Listen(Adopt));
+
+        IFrameChannel Adopt(IFrameChannel channel)
+        {
+            if (port == Self.ForClients || port == Self.ForContainers?.Kafka)
+                Self.Fetches[channel] = new();
+            return Own(channel, Handles);
+        }
     }
 
     public async ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation)
@@ -48,13 +55,13 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
     {
         if (Budget is not null)
             channel.UseReceiveBudget(Budget);
-        var owned = new OwnedChannel(channel, owners);
+        var owned = new OwnedChannel(channel, Self, owners);
         foreach (var owner in owners)
             owner.Add(owned);
         return owned;
     }
 
-    private sealed class OwnedChannel(IFrameChannel channel, OwnedHandles[] owners) : IFrameChannel
+    private sealed class OwnedChannel(IFrameChannel channel, Machine machine, OwnedHandles[] owners) : IFrameChannel
     {
         public PeerAddress Local => channel.Local;
 
@@ -80,7 +87,10 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
         {
             // A client that never stops sending must not keep the node from pausing.
             await Task.Yield();
-            return await channel.ReceiveAsync();
+            var frame = await channel.ReceiveAsync();
+            if (frame is not null && machine.Fetches.TryGetValue(channel, out var fetches))
+                fetches.Note(frame.Memory);
+            return frame;
         }
 
         public ValueTask SendAsync(WireWriter frame, bool hasMore = false) => channel.SendAsync(frame, hasMore);
@@ -89,6 +99,7 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
         {
             foreach (var owner in owners)
                 owner.Remove(this);
+            machine.Fetches.TryRemove(channel, out _);
             channel.Dispose();
         }
     }

@@ -4,7 +4,7 @@ using LogCluster.Networking;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// A free port on loopback, held from before the first start of a node until the end of its cluster. So no other test can take it while the
+/// A free port, held from before the first start of a node until the end of its cluster. So no other test can take it while the
 /// node is down. Connections that arrive then are closed at once. Thread-safe.
 /// </summary>
 internal sealed class ReservedPort : IDisposable
@@ -12,9 +12,9 @@ internal sealed class ReservedPort : IDisposable
     private readonly IFrameListener _socket;
     private volatile Listener? _listener;
 
-    public ReservedPort(INetwork network)
+    public ReservedPort(INetwork network, string host = "127.0.0.1")
     {
-        _socket = network.Listen(new PeerAddress("127.0.0.1", 0));
+        _socket = network.Listen(new PeerAddress(host, 0));
         _ = AcceptAsync();
     }
 
