@@ -1,15 +1,28 @@
 var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions { Args = args, DisableDashboard = true });
 var kafka = builder.AddLogCluster("kafka").WithTopic("orders", partitions: 6);
+var rabbit = kafka.AddAmqp("rabbit");
 
 // Your projects go here. Only the topic above has a partition 5.
-builder
+var shop = builder
     .AddExecutable("shop", "sh", ".", "-c", "echo order-17 | kcat -b $ConnectionStrings__kafka -P -t orders -p 5")
     .WithReference(kafka)
     .WaitFor(kafka);
+var worker = builder.AddExecutable("worker", "/usr/bin/python3", ".", "worker.py").WithReference(rabbit).WaitFor(rabbit);
+var monitor = builder
+    .AddExecutable("monitor", "sh", ".", "-c", "curl --fail --noproxy '*' --user guest:guest $MANAGEMENT/api/queues/%2F/jobs")
+    .WithEnvironment("MANAGEMENT", kafka.GetEndpoint("management"))
+    .WaitForCompletion(worker);
 
-// A real app host ends with builder.Build().Run(). This one stops when the shop is done.
+// A real app host ends with builder.Build().Run(). This one stops when its programs are done.
 await using var app = builder.Build();
 await app.StartAsync();
-var shop = await app.ResourceNotifications.WaitForResourceAsync("shop", update => update.Snapshot.ExitCode is not null);
+foreach (var name in new[] { shop, worker, monitor }.Select(program => program.Resource.Name))
+{
+    var ended = await app.ResourceNotifications.WaitForResourceAsync(name, update => update.Snapshot.ExitCode is not null);
+    Console.WriteLine($"{name} ended with exit code {ended.Snapshot.ExitCode}");
+    Environment.ExitCode = ended.Snapshot.ExitCode.Value;
+    if (Environment.ExitCode != 0)
+        break;
+}
+
 await app.StopAsync();
-return shop.Snapshot.ExitCode.Value;

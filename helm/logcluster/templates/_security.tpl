@@ -40,7 +40,7 @@
 {{- if $.Values.amqp.management }}{{ $_ := set $ports "management" (add $ports.amqp 10000) }}{{ end -}}
 {{- $service := print (include "logcluster.name" $) "-amqp" -}}
 {{- $qualified := print $service "." $.Release.Namespace -}}
-{{- dict "tls" .tls "ports" $ports "hosts" (list $service $qualified (print $qualified ".svc")) | toYaml -}}
+{{- dict "tls" .tls "ports" $ports "hosts" (list $service $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local")) | toYaml -}}
 {{- end -}}
 {{- end -}}
 {{- end }}
