@@ -93,7 +93,7 @@ dist: setup-dist server logctl ## packs both programs for installation, in artif
 	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist
 	@src/packaging/try-dist artifacts/dist 19092
 
-.PHONY: setup-image image-test release
+.PHONY: setup-image image-test release release-test
 setup-image:
 	@src/packaging/install image
 
@@ -112,19 +112,23 @@ image: setup-image multi-call ## writes both container images to artifacts/image
 	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 artifacts/multi-call/LogCluster.MultiCall
 	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094
 
-image-test: image logctl ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
+image-test: image logctl packages ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
 	@for tools in all podman docker-compose; do src/packaging/install $$tools || exit 1; done
 	@tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
 
 release: ## builds all downloads of the tag that is checked out, in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
 	@src/packaging/release $(RELEASE_VERSION)
 
+release-test: ## runs release, image-test, packages-test and helm-test, with or without a tag; STEPS="release image-test" selects steps
+	@src/packaging/release-test $(STEPS)
+
 setup-helm:
 	@src/packaging/install helm
 
 helm-test: setup-test setup-helm server logctl ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
 	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes \
-	  $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --filter FullyQualifiedName~Interop.Kubernetes
+	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=normal' \
+	    --filter 'FullyQualifiedName~Interop.Kubernetes$(if $(ARGS),&($(ARGS)))'
 
 .PHONY: packages packages-test
 packages: console ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages

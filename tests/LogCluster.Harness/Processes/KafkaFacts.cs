@@ -42,11 +42,11 @@ public sealed class KafkaClusterFactAttribute : FactAttribute
 public sealed class FormerKafkaFactAttribute : FactAttribute
 {
     public FormerKafkaFactAttribute() =>
-        Skip = KafkaTools.Missing ?? (File.Exists(Script) ? null : "Apache Kafka 4.3 was not found: set KAFKA_FORMER_HOME.");
+        Skip = KafkaTools.Missing ?? (File.Exists(Script) ? null : "Apache Kafka 4.3 was not found: set FORMER_KAFKA_HOME.");
 
     public static string Script { get; } =
         Path.Combine(
-            Environment.GetEnvironmentVariable("KAFKA_FORMER_HOME") ?? Path.Combine(Repository.Root, "../shared/peers/kafka"),
+            Environment.GetEnvironmentVariable("FORMER_KAFKA_HOME") ?? Path.Combine(Repository.Root, "../shared/peers/kafka"),
             "kafka"
         );
 }
