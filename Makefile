@@ -63,11 +63,9 @@ setup-link:
 
 dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@src/packaging/install arm64
-	@for program in MultiCall Server Cli; do \
-	  $(PUBLISH) src/LogCluster.$$program -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
-	    -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy || exit 1; \
-	done
-	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist arm64 artifacts/arm64/programs
+	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
+	  -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy
+	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist arm64 artifacts/arm64/programs/LogCluster.MultiCall
 
 setup-dist:
 	@src/packaging/install dist
