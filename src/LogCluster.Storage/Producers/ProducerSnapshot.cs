@@ -13,7 +13,7 @@ public static class ProducerSnapshot
     /// The format has one time for a producer, from which it expires after a start. That is the timestamp of its last batch, as in Kafka.
     /// But if the batch was older than this when it arrived, it is the time of arrival.
     /// </summary>
-    internal const int TimestampAgeMsMax = 60_000;
+    public const int TimestampAgeMsMax = 60_000;
 
     private const short Version = 1;
     private const int CrcAt = 2;
