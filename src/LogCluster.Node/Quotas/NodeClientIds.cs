@@ -6,7 +6,7 @@ namespace LogCluster.Node.Quotas;
 /// </summary>
 public static class NodeClientIds
 {
-    private static readonly string[] Prefixes =
+    private static readonly HashSet<string> Prefixes =
     [
         "broker-",
         "raft-client-",
@@ -28,13 +28,10 @@ public static class NodeClientIds
 
     /// <summary>The id of the node follows the prefix. Kafka's brokers name themselves to a controller by that id alone.</summary>
     public static bool Contains(string? clientId) =>
-        clientId is { Length: > 0 }
-        && (
-            clientId.All(char.IsAsciiDigit)
-            || Prefixes.Any(prefix =>
-                clientId.Length > prefix.Length
-                && clientId.StartsWith(prefix, StringComparison.Ordinal)
-                && char.IsAsciiDigit(clientId[prefix.Length])
-            )
-        );
+        clientId.AsSpan().IndexOfAnyInRange('0', '9') switch
+        {
+            < 0 => false,
+            0 => !clientId.AsSpan().ContainsAnyExceptInRange('0', '9'),
+            var length => Prefixes.GetAlternateLookup<ReadOnlySpan<char>>().Contains(clientId.AsSpan(0, length)),
+        };
 }
