@@ -62,6 +62,52 @@ public sealed class QueueArgumentTests(AmqpFixture node) : IClassFixture<AmqpFix
     }
 
     [Fact]
+    public async Task A_refused_message_becomes_a_dead_letter_with_reject_publish_dlx()
+    {
+        await _client.ConsumeAsync(await _client.DeclareAsync("overflow"));
+        await _client.DeclareAsync(
+            "short",
+            new()
+            {
+                ["x-max-length"] = 1,
+                ["x-overflow"] = "reject-publish-dlx",
+                ["x-dead-letter-exchange"] = "",
+                ["x-dead-letter-routing-key"] = "overflow",
+            }
+        );
+        await _client.PublishAsync("short", "first");
+        await Assert.ThrowsAnyAsync<PublishException>(() => _client.PublishAsync("short", "surplus"));
+        Assert.Equal(["surplus"], await _client.ReceiveUntilAsync("surplus"));
+        Assert.Equal("first", await _client.GetAsync("short"));
+    }
+
+    [Fact]
+    public async Task A_consumer_of_a_lower_priority_gets_only_what_the_higher_one_has_no_room_for()
+    {
+        await _client.ConsumeAsync(await _client.DeclareAsync("preferred"));
+        await using var favourite = await _client.Connection.CreateChannelAsync();
+        await favourite.BasicQosAsync(prefetchSize: 0, prefetchCount: 3, global: false);
+        await favourite.BasicConsumeAsync(
+            "preferred",
+            autoAck: false,
+            "",
+            new Arguments { ["x-priority"] = 5 },
+            new AsyncDefaultBasicConsumer(favourite)
+        );
+        for (var number = 1; number <= 5; number++)
+            await _client.PublishAsync("preferred", $"{number}");
+        Assert.Equal(["4", "5"], await _client.ReceiveUntilAsync("5"));
+    }
+
+    [Fact]
+    public async Task An_unused_queue_expires()
+    {
+        using var api = new ApiClient(node.ApiPort);
+        await _client.DeclareAsync("fleeting", new() { ["x-expires"] = 50 });
+        await Wait.UntilAsync(async () => !(await api.ReadAsync("queues", "name")).Contains("fleeting", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_delayed_exchange_may_route_by_a_consistent_hash()
     {
         await _client.Channel.ExchangeDeclareAsync(

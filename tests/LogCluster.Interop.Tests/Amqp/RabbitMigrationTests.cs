@@ -81,6 +81,38 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         );
     }
 
+    [Fact]
+    public async Task A_move_is_incomplete_if_a_queue_has_filled_again_behind_it()
+    {
+        await using var first = await AmqpNodes.StartAsync(1);
+        await using var second = await AmqpNodes.StartAsync(1);
+        using Side from = new(first.AmqpPorts[0], first.ApiPorts[0]),
+            to = new(second.AmqpPorts[0], second.ApiPorts[0]);
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        await using var old = await from.ConnectAsync();
+        await old.PublishAsync("orders", "holds the move up");
+        await Migrate(from, to, "--definitions-only", "--execute").RunAsync();
+        await to.Api.ExpectAsync(
+            201,
+            "PUT policies/shop/full",
+            """{"pattern":"","priority":9,"definition":{"max-length":0,"overflow":"reject-publish"}}"""
+        );
+
+        var start = new ProcessStartInfo(Executables.Logctl, Words(from, to, ["--execute"]))
+        {
+            RedirectStandardError = true,
+            RedirectStandardOutput = true,
+        };
+        using var run = Process.Start(start)!;
+        await Wait.UntilAsync(async () => (await run.StandardError.ReadLineAsync())!.Contains("refuses", StringComparison.Ordinal));
+        await old.PublishAsync("bills", "late");
+        await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
+        await run.WaitForExitAsync();
+
+        Assert.Equal((1, "late"), (run.ExitCode, await old.GetAsync("bills")));
+        Assert.Null(await old.GetAsync("orders"));
+    }
+
     [RabbitFact]
     [Trait("Category", "Long")]
     public async Task A_RabbitMQ_with_100000_messages_moves_while_its_applications_run_and_moves_back()
