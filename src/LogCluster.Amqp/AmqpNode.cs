@@ -3,6 +3,7 @@ using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Management;
 using LogCluster.Amqp.Owners;
+using LogCluster.Amqp.Publishing;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Topologies;
@@ -115,6 +116,9 @@ public sealed class AmqpNode : ILinkReceiver
                 break;
             case QueueRoom room:
                 _owners.Post(room.Queue, 0, message);
+                break;
+            case DelayBacklog question:
+                _node.Spawn(async () => _links.Respond(message, await DelayBrake.ServeAsync(question, _node)));
                 break;
             case QueueAppend append:
                 _owners.Post(append.Queue, 0, message);

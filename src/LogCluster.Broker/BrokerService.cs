@@ -205,6 +205,7 @@ internal sealed class BrokerService : IDisposable
             Loop = _runtime.Network.LoopContext,
             Partitions = _replicas.Partitions,
             Queues = _replicas.Queues.Parts,
+            Exchanges = _replicas.Exchanges.Led,
             Groups = _replicas.Groups.Coordinator,
             ProducerIds = _replicas.Transactions.ProducerIds,
             Authorizer = _services.Authorizer,

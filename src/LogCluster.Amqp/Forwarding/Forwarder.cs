@@ -23,7 +23,8 @@ namespace LogCluster.Amqp.Forwarding;
 /// 3. ship    each lane by itself. The lanes are stored before anything is sent, so a successor repeats the same batches
 /// 4. settle  when it has left its last lane
 /// </code>
-/// It keeps only offsets, and reads a message when it needs it. It runs on the loop of the owner, into which lanes get by steps.
+/// It keeps offsets, and small letters while the node has memory to spare. It reads any other message when it needs it. It runs on the loop
+/// of the owner, into which lanes get by steps.
 /// <para>Invariant: each letter either waits to be routed, or is in as many lanes as it counts.</para>
 /// </summary>
 internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServices services, Action wake)
@@ -34,7 +35,10 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
     /// <summary>A lane that ends gives up its producer id, which its topic must remember for a day.</summary>
     private const int IdleLanesMax = 256;
 
-    private static int LettersPerTurn => Knob.Of(256);
+    /// <summary>It costs more to compose a small letter again than to keep it.</summary>
+    private const int KeptLetterBytesMax = 2 << 10;
+
+    private static int LettersPerTurn => Knob.Of(64);
 
     private static int LetterTurnBytes => Knob.Of(512 << 10);
 
@@ -45,6 +49,7 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
     private readonly Queue<long> _unrouted = new();
     private readonly Dictionary<(Uuid Queue, int Partition), Lane> _lanes = [];
     private readonly Mailbox<(Action Run, TaskCompletionSource<Task<bool>> Stored)> _steps = new();
+    private readonly MemoryCharge _kept = new(services.Node.Budgets.Queues);
     private int _entryCount;
     private long _routeAtMs = long.MinValue;
     private string? _waitReason;
@@ -153,6 +158,7 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
         while (_steps.TryTake(out var step))
             step.Stored.SetResult(Task.FromResult(false));
         Memory.Set(0);
+        _kept.Set(0);
     }
 
     /// <inheritdoc cref="IShipmentSource.RunAndReplicateAsync"/>
@@ -174,10 +180,13 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
     /// <summary>Reads letters as their queues get them; see <see cref="IQueueStore.Read"/>.</summary>
     public IEnumerable<(long Offset, AmqpMessage? Message)> Compose(IReadOnlyList<long> offsets)
     {
+        var keptCount = 0;
+        for (; keptCount < offsets.Count && _letters[offsets[keptCount]].Kept is { } kept; keptCount++)
+            yield return (offsets[keptCount], kept);
+
         var route = Route;
-        return store
-            .Read(offsets)
-            .Select(one => (one.Offset, one.Message is { } found ? route.Compose(found, _letters[one.Offset].Reason) : one.Message));
+        foreach (var (offset, message) in store.Read([.. offsets.Skip(keptCount)]))
+            yield return (offset, message is { } found ? route.Compose(found, _letters[offset].Reason) : message);
     }
 
     /// <summary>The headers by which Kafka's tools know a dead letter (KIP-1191). Trace and redrive follow them.</summary>
@@ -228,6 +237,7 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
             }
 
             _unrouted.Dequeue();
+            KeepIfSmall(_letters[offset], message);
             Enter(offset, targets.ConvertAll(target => (target.Id, target.PartitionOf(message!.Value, Node.Image))));
             readBytes += message?.Bytes.Length ?? 0;
             writtenBytes += (long)targets.Count * (message?.Bytes.Length ?? 0);
@@ -240,6 +250,15 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
         // The queue may have more messages to give up.
         if (readBytes > 0)
             wake();
+    }
+
+    private void KeepIfSmall(Letter letter, AmqpMessage? message)
+    {
+        var budget = Node.Budgets.Queues;
+        if (message is not { Bytes.Length: <= KeptLetterBytesMax } small || budget.FreeBytes < budget.UsedBytes)
+            return;
+        letter.Kept = small;
+        _kept.Set(_kept.Bytes + small.MemoryBytes);
     }
 
     private void Enter(long offset, List<(Uuid Queue, int Partition)> targets)
@@ -284,6 +303,7 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
     {
         _letters.Remove(offset, out var letter);
         letter!.IsDone = true;
+        _kept.Set(_kept.Bytes - (letter.Kept?.MemoryBytes ?? 0));
         if (!store.IsDone(offset))
             store.Settle(offset, letter.Reason == ForwardReason.Due ? Settlement.Accepted : Settlement.Rejected);
         _waitReason = IsEmpty ? null : _waitReason;
@@ -294,6 +314,8 @@ internal sealed class Forwarder(AmqpQueue queue, IQueueStore store, ForwardServi
         public ForwardReason Reason => reason;
 
         public int LaneCount { get; set; }
+
+        public AmqpMessage? Kept { get; set; }
 
         public bool IsDone { get; set; }
     }

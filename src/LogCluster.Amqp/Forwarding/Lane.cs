@@ -18,6 +18,9 @@ internal sealed class Lane(OwnerNotes.StoredLane state, Forwarder forwarder, For
 {
     private static int LaneBatchBytes => Knob.Of(256 << 10);
 
+    /// <summary>Other queues wait while a batch is built.</summary>
+    private static int LaneBatchLetters => Knob.Of(256);
+
     private Shipper? _shipper;
     private bool _isRunning;
     private long _chargedBytes;
@@ -144,7 +147,7 @@ internal sealed class Lane(OwnerNotes.StoredLane state, Forwarder forwarder, For
         foreach (var (_, message) in forwarder.Compose([.. state.Offsets]))
         {
             room -= message?.Bytes.Length ?? 0;
-            if (batch.Count > 0 && (room < 0 || message is null || batch.Count == countMax))
+            if (batch.Count > 0 && (room < 0 || message is null || batch.Count == Math.Min(countMax, LaneBatchLetters)))
                 break;
             if (message is { } found)
                 batch.Add(found);
@@ -170,7 +173,7 @@ internal sealed class Lane(OwnerNotes.StoredLane state, Forwarder forwarder, For
                     state.Partition,
                     [
                         .. messages.Zip(state.Offsets, (message, offset) =>
-                            MessageRecords.ToRecord(message, target, forwarder.OriginOf(offset))
+                            MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, forwarder.OriginOf(offset))
                         ),
                     ],
                     state.ProducerId,

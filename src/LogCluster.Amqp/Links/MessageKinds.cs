@@ -29,6 +29,7 @@ internal static class MessageKinds
         Kind<QueueRoom>(),
         Kind<NodeSurvey>(),
         Kind<SurveyResult>(),
+        Kind<DelayBacklog>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

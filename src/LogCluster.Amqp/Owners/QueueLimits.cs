@@ -20,7 +20,10 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
     /// <summary>Expiry is by the wall clock, which may step.</summary>
     private const int SleepMsMax = 30_000;
 
-    private static int RemovalsPerRound => Knob.Of(256);
+    /// <summary>Most messages in a delay queue are due.</summary>
+    private const int DueStrideMin = 32;
+
+    private static int RemovalsPerRound => Knob.Of(128);
 
     private static int RemovalRoundBytes => Knob.Of(512 << 10);
 
@@ -78,7 +81,7 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
     public bool TryRemove(in StoredMessage stored, bool hasWaitingConsumer = false)
     {
         ForwardReason? reason =
-            queue.IsDelayQueue ? ForwardReason.Due
+            queue.IsDelayQueue ? (IsEarly(stored) ? null : ForwardReason.Due)
             : stored.ReturnCount > Terms.DeliveryLimit ? ForwardReason.DeliveryLimit
             : ExpiryOf(stored) is { } expiryMs && expiryMs + (hasWaitingConsumer ? ArrivalMs : 0) <= node.Runtime.WallClockMs
                 ? ForwardReason.Expired
@@ -111,7 +114,7 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
         _owesLook = !_isHeadKnown;
         if (!isDue && (_isHeadKnown || (!isAsked && node.MonotonicMs < _lookAtMs)))
             return false;
-        store.Take(queue.IsDelayQueue ? RemovalsPerRound : _stride, RemovalRoundBytes, _taken);
+        store.Take(queue.IsDelayQueue ? Math.Max(_stride, DueStrideMin) : _stride, RemovalRoundBytes, _taken);
         var deadCount = _taken.TakeWhile(stored => TryRemove(stored)).Count();
         var hasHead = deadCount < _taken.Count;
         var goesOn = deadCount > 0 && !hasHead;
@@ -153,9 +156,14 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
         _taken.Clear();
     }
 
+    /// <summary>A time that is further ahead comes from a wrong clock, and must not hold up the queue.</summary>
+    private bool IsEarly(in StoredMessage stored) => stored.PublishedMs - node.Runtime.WallClockMs is > 0 and <= DelayedExchanges.LeadMsMax;
+
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
     private long? ExpiryOf(in StoredMessage stored)
     {
+        if (queue.IsDelayQueue)
+            return stored.PublishedMs;
         var ttlMs = Math.Min(stored.Message.Properties.TtlMs ?? long.MaxValue, Terms.MessageTtlMs ?? long.MaxValue);
         return ttlMs > QueueArguments.DurationMsMax || stored.PublishedMs is < 0 or > long.MaxValue / 2 ? null : stored.PublishedMs + ttlMs;
     }

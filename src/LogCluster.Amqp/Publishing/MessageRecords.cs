@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using LogCluster.Amqp.Topologies;
@@ -15,19 +16,20 @@ namespace LogCluster.Amqp.Publishing;
 internal static class MessageRecords
 {
     private const string HeadHeader = "amqp.head";
+    private const string DueHeader = "amqp.due";
 
     /// <param name="headers">Room to work in.</param>
     public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
         headers.Clear();
-        AddHeaders(message, queue, headers);
+        AddHeaders(message, queue, wallClockMs, headers);
         batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
     }
 
-    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, List<RecordHeader> origin)
+    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> origin)
     {
         var headers = new List<RecordHeader>();
-        AddHeaders(message, queue, headers);
+        AddHeaders(message, queue, wallClockMs, headers);
         return new(KeyOf(message).ToMemory(), message.Body, [.. headers, .. origin]);
     }
 
@@ -47,6 +49,18 @@ internal static class MessageRecords
         return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
     }
 
+    /// <summary>When a record of a delay queue is due, on the wall clock; 0 if it does not say.</summary>
+    public static long DueMsOf(in RecordView record)
+    {
+        foreach (var header in record.Headers)
+        {
+            if (Ascii.Equals(header.KeyUtf8, DueHeader) && long.TryParse(header.Value.Span, CultureInfo.InvariantCulture, out var dueMs))
+                return dueMs;
+        }
+
+        return 0;
+    }
+
     private static AmqpMessage? FindPublished(in RecordView record, ReadOnlySpan<byte> body)
     {
         foreach (var header in record.Headers)
@@ -61,10 +75,15 @@ internal static class MessageRecords
     private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
 
     /// <summary>An exchange topic gets none of the publisher's headers, since it would take them for instructions.</summary>
-    private static void AddHeaders(AmqpMessage message, AmqpQueue queue, List<RecordHeader> headers)
+    private static void AddHeaders(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
         if (queue.IsDelayQueue)
-            headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{DelayedExchanges.DelayMsOf(message.Properties)}"));
+        {
+            var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
+            headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
+            headers.Add(RecordHeader.OfText(DueHeader, $"{wallClockMs + delayMs}"));
+        }
+
         foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers.Fields)
         {
             if (field is { IsTextOrBytes: true, Name: not HeadHeader and var name })

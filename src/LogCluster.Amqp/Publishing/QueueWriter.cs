@@ -146,6 +146,9 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>The last batch that was sent without a result, and so may have used the sequence.</summary>
     private List<Publication>? _undecided;
 
+    /// <summary>Null unless it writes to a delayed exchange.</summary>
+    public DelayBrake? Brake { get; init; }
+
     protected override int BatchBytesMax => Knob.Of(256 << 10);
 
     protected override async Task<(int TakenCount, string Reason)?> TryWriteAsync(List<Publication> batch)
@@ -155,6 +158,8 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         // An exchange would trust the headers of a node.
         if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
             return (0, "its topic is an exchange");
+        if (Brake is not null && _undecided != batch)
+            await Brake.WaitAsync(topic, batch.Count);
         var mayGoOn = _undecided is null || (_undecided == batch && Node.Rules.RetriesIdempotently);
         if (_producerId is null || !mayGoOn || _sequence > int.MaxValue - batch.Count)
         {

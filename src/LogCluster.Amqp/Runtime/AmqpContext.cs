@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
+using LogCluster.Messaging.Exchanges;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -36,6 +37,8 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     public required PartitionTable Partitions { get; init; }
 
     public required Queueing Queues { get; init; }
+
+    public required ExchangeTable Exchanges { get; init; }
 
     public required GroupCoordinator Groups { get; init; }
 

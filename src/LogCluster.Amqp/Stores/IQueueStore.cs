@@ -66,7 +66,7 @@ internal interface IQueueStore
     void Close();
 }
 
-/// <param name="PublishedMs">On the wall clock.</param>
+/// <param name="PublishedMs">On the wall clock. A delayed message counts as published when it is due.</param>
 /// <param name="ReturnCount">How often it was requeued. Only a queue that counts deliveries knows more than one time.</param>
 internal readonly record struct StoredMessage(long Offset, bool IsRedelivered, long PublishedMs, AmqpMessage Message, int ReturnCount = 0);
 

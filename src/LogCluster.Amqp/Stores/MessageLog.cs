@@ -130,9 +130,8 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
                 {
                     var returnCount = wanted[next++].DeliveryCount;
                     var isRedelivered = returnCount > 0 || record.Offset < share.InheritedEndOffset;
-                    found.Add(
-                        new(record.Offset, isRedelivered, record.TimestampMs, MessageRecords.ToMessage(record, queue.Name), returnCount)
-                    );
+                    var publishedMs = queue.IsDelayQueue ? MessageRecords.DueMsOf(record) : record.TimestampMs;
+                    found.Add(new(record.Offset, isRedelivered, publishedMs, MessageRecords.ToMessage(record, queue.Name), returnCount));
                     bytesMax -= found[^1].Message.Bytes.Length;
                 }
 

@@ -17,6 +17,13 @@ internal static class DelayedExchanges
 
     /// <summary>Names the type by which it routes.</summary>
     public const string TypeArgument = "x-delayed-type";
+
+    /// <summary>
+    /// A message leaves the exchange topic up to so much too early, and waits the rest in the delay queue. That hides the two commits on
+    /// its way there.
+    /// </summary>
+    public const int LeadMsMax = 20;
+
     private const string Header = "x-delay";
 
     /// <summary>No client can declare it, since its prefix is reserved.</summary>
@@ -35,6 +42,9 @@ internal static class DelayedExchanges
         };
         return delayMs > 0 ? (long)Math.Min(delayMs, QueueArguments.DurationMsMax) : 0;
     }
+
+    /// <summary>Short delays have little or none, so that they keep their order.</summary>
+    public static long LeadMsOf(long delayMs) => Math.Min(LeadMsMax, delayMs / 10);
 
     /// <summary>The delay of a due message is negative, so no exchange delays it again.</summary>
     public static AmqpMessage AsDue(AmqpMessage message) =>

@@ -98,6 +98,9 @@ internal sealed class Exchange
     /// <summary>Messages are on their way to their targets, or still to be copied from the source.</summary>
     public bool IsShipping => State.Outboxes.Count > 0 || _source?.LeftCount > 0;
 
+    /// <summary>The number of offsets that it could read now.</summary>
+    public long UnreadCount => Math.Max(0, _partition.LastStableOffset - State.Position);
+
     private ExchangeState State => _context.State;
 
     /// <summary>Grows only when somebody else appends to the log.</summary>

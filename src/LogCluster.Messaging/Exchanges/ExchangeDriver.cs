@@ -83,6 +83,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>Asks for another turn.</summary>
     public void Wake() => _watch.Wake();
 
+    /// <summary>How far the exchange is behind its producers, in offsets; null while it is being loaded.</summary>
+    public Task<long?> CountUnreadAsync() => InTurnAsync(() => _exchange?.UnreadCount);
+
     /// <summary>A fresh report with the first pending messages; null while the exchange is being loaded.</summary>
     public Task<ExchangeReport?> ReportAsync(int pendingMax, string id) =>
         InTurnAsync(() =>

@@ -1,4 +1,6 @@
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Protocol;
+using LogCluster.Records;
 using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -38,6 +40,60 @@ public sealed class AmqpExchangeTypeTests
             await channel.CallAsync("exchange.delete", "later");
             await cluster.Delay(TimeSpan.FromSeconds(3));
             Assert.DoesNotContain(cluster.Image.Topics.Keys, name => name.StartsWith("later", StringComparison.Ordinal));
+        });
+    }
+
+    [Fact]
+    public void A_message_that_has_left_the_exchange_topic_early_waits_for_its_time()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareExchangeAsync("later", "x-delayed-message", Fanout);
+            await channel.BindAsync(await channel.DeclareAsync("jobs"), "later");
+            await channel.ConsumeAsync("jobs");
+            foreach (var delayMs in (int[])[5_000, 1_000, 200, 30])
+            {
+                var startedAt = broker.ClientTime.GetTimestamp();
+                await channel.PublishAsync("later", "", "job", Delayed(delayMs));
+                await channel.NextAsync();
+                Assert.InRange(broker.ClientTime.GetElapsedTime(startedAt).TotalMilliseconds, delayMs, delayMs + 100);
+            }
+        });
+    }
+
+    /// <summary>Work takes no time here, so a large batch of a Kafka producer stands in for a burst.</summary>
+    [Fact]
+    public void Confirms_wait_until_a_delayed_exchange_has_caught_up()
+    {
+        const int Allowance = 4_096;
+        const int Backlog = 12_000;
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareExchangeAsync("later", "x-delayed-message", Fanout);
+            await Task.WhenAll(Enumerable.Range(1, Allowance - 1).Select(_ => channel.PublishAsync("later", "", "", Delayed(3_600_000))));
+            using var leader = await cluster.ConnectAsync(cluster.Image.Topics["later-delayed"].Partitions[0].Leader.Value);
+            using var burst = new RecordBatchBuilder();
+            for (var i = 0; i < Backlog; i++)
+                burst.Append(0, NullableBytes.Null, new NullableBytes(new byte[800]), [RecordHeader.OfText("x-delay-ms", "3600000")]);
+            var produce = new ProduceRequest
+            {
+                Acks = -1,
+                TimeoutMs = 30_000,
+                TopicData = [new() { Name = "later-delayed", PartitionData = [new() { Records = new(burst.Build()) }] }],
+            };
+            await leader.CallAsync(produce, 9);
+
+            await channel.PublishAsync("later", "", "", Delayed(3_600_000));
+
+            var describe = new DescribeProducersRequest
+            {
+                Topics = [new() { Name = "later-delayed", PartitionIndexes = [0] }],
+                PendingMax = 0,
+            };
+            var report = (await leader.CallAsync(describe, 0)).Topics[0].Partitions[0].Exchange;
+            Assert.InRange(VersionPrefix.Decode<ExchangeReport>(report)!.Delayed, Backlog - 1, Backlog + Allowance);
         });
     }
 
