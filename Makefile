@@ -15,6 +15,8 @@ DIR ?= ./data/cluster
 # Set to anything if everything is already built, to skip the build.
 BUILT ?=
 ALL ?=
+# A directory that an earlier "make multi-call" has filled. The steps of a release then take its programs.
+NATIVE_PROGRAMS ?=
 
 DOTNET := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 dotnet
 # On few cores, the compilers spend much of their time in the server collector and in profiling their own code.
@@ -23,6 +25,8 @@ COMPILE := DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000 
 PUBLISH := RunAnalyzers=false $(COMPILE) publish
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
 SERVER := artifacts/server/logcluster
+PROGRAMS := $(abspath $(or $(NATIVE_PROGRAMS),artifacts/multi-call))
+NAME_PROGRAMS = for name in logcluster logctl; do ln -f artifacts/$@/LogCluster.MultiCall artifacts/$@/$$name || exit 1; done
 RELEASE_VERSION := $(shell sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' Directory.Build.props)
 APP := src/LogCluster.WebConsole/app
 NODE_MODULES := $(APP)/node_modules/.package-lock.json tests/console/node_modules/.package-lock.json
@@ -65,7 +69,7 @@ dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@src/packaging/install arm64
 	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	  -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy
-	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist arm64 artifacts/arm64/programs/LogCluster.MultiCall
+	@src/packaging/build $(PROGRAMS) artifacts/dist arm64 artifacts/arm64/programs/LogCluster.MultiCall
 
 setup-dist:
 	@src/packaging/install dist
@@ -86,9 +90,9 @@ cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from 
 quickstart: ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
 	@exec src/packaging/quickstart dev --port $(PORT) $(ARGS)
 
-dist: setup-dist server logctl ## packs both programs for installation, in artifacts/dist, and tries the packages
+dist: setup-dist multi-call ## packs both programs for installation, in artifacts/dist, and tries the packages
 	@rm -rf artifacts/dist
-	@src/packaging/build $(SERVER) artifacts/logctl/logctl artifacts/dist
+	@src/packaging/build $(PROGRAMS) artifacts/dist
 	@src/packaging/try-dist artifacts/dist 19092
 
 .PHONY: setup-image image-test release release-test
@@ -97,25 +101,28 @@ setup-image:
 
 .PHONY: multi-call test-programs
 multi-call: setup-link console
+ifeq ($(NATIVE_PROGRAMS),)
 	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/multi-call -v quiet
+	@$(NAME_PROGRAMS)
+endif
 
-# For make ci: the same file under both names, without the symbols for a debugger.
+# For make ci: the same file, without the symbols for a debugger.
 test-programs: setup-link console
 	@rm -rf artifacts/$@
 	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
-	@for name in logcluster logctl; do ln -f artifacts/$@/LogCluster.MultiCall artifacts/$@/$$name || exit 1; done
+	@$(NAME_PROGRAMS)
 
 image: setup-image multi-call ## writes both container images to artifacts/image, without Docker, and tries the default one
 	@rm -rf artifacts/image
-	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 artifacts/multi-call/LogCluster.MultiCall
+	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 $(PROGRAMS)/logcluster
 	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094
 
-image-test: image logctl packages ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
+image-test: image packages ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
 	@for tools in all podman docker-compose; do src/packaging/install $$tools || exit 1; done
-	@tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
+	@PATH="$(PROGRAMS):$$PATH" tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
 
 release: ## builds all downloads of the tag that is checked out, in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
-	@src/packaging/release $(RELEASE_VERSION)
+	@src/packaging/release $(RELEASE_VERSION) $(PROGRAMS)
 
 release-test: ## runs release, image-test, packages-test and helm-test, with or without a tag; STEPS="release image-test" selects steps
 	@src/packaging/release-test $(STEPS)
@@ -123,8 +130,8 @@ release-test: ## runs release, image-test, packages-test and helm-test, with or 
 setup-helm:
 	@src/packaging/install helm
 
-helm-test: setup-test setup-helm server logctl ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
-	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes \
+helm-test: setup-test setup-helm multi-call ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
+	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes NATIVE_PROGRAMS=$(PROGRAMS) \
 	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=normal' \
 	    --filter 'FullyQualifiedName~Interop.Kubernetes$(if $(ARGS),&($(ARGS)))'
 

@@ -37,6 +37,8 @@ public sealed class KubernetesCluster : IAsyncLifetime
     public static string? PreviousRelease { get; } =
         Environment.GetEnvironmentVariable("PREVIOUS_RELEASE") is { Length: > 0 } directory ? directory : null;
 
+    public static string PreviousServer => $"{PreviousRelease}/server/logcluster";
+
     private static string? Archive
     {
         get
@@ -72,9 +74,9 @@ public sealed class KubernetesCluster : IAsyncLifetime
             return;
         await new Tool("bash", "-c", $"xz -dkc {Archive} >{Program}; chmod +x {Program}").RunAsync();
         // The machine's own programs stand for those of busybox.
-        List<string> images = ["busybox: {}", AddImage("logcluster", Path.Combine(Repository.Root, "artifacts"))];
+        List<string> images = ["busybox: {}", AddImage("logcluster", Executables.Server, Executables.Logctl)];
         if (PreviousRelease is not null)
-            images.Add(AddImage(PreviousImage, PreviousRelease));
+            images.Add(AddImage(PreviousImage, PreviousServer, $"{PreviousRelease}/logctl/logctl"));
         // The user of the containers reads them.
         await new Tool("chmod", "-R", "a+rX", _directory).RunAsync();
         await File.WriteAllLinesAsync(Path.Combine(_directory, "images.yaml"), images);
@@ -83,11 +85,11 @@ public sealed class KubernetesCluster : IAsyncLifetime
     }
 
     /// <summary>Copies both programs, and returns the entry for the list of images.</summary>
-    private string AddImage(string name, string artifacts)
+    private string AddImage(string name, string server, string logctl)
     {
         var programs = Directory.CreateDirectory(Path.Combine(_directory, name)).FullName;
-        File.Copy(Path.Combine(artifacts, "server/logcluster"), Path.Combine(programs, "logcluster"));
-        File.Copy(Path.Combine(artifacts, "logctl/logctl"), Path.Combine(programs, "logctl"));
+        File.Copy(server, Path.Combine(programs, "logcluster"));
+        File.Copy(logctl, Path.Combine(programs, "logctl"));
         return $$"""
             {{name}}:
               dir: {{name}}

@@ -100,11 +100,11 @@ public sealed class MaintenanceTests
         );
         var objects = await ObjectsAsync();
         await using var application = new RunningApplication(release.Bootstrap);
-        await ExpectProgramsAsync(previous);
+        await ExpectProgramsAsync(KubernetesCluster.PreviousServer);
         await release.UpgradeAsync(topics);
-        await ExpectProgramsAsync(Path.Combine(Repository.Root, "artifacts"));
+        await ExpectProgramsAsync(Executables.Server);
         await release.RollBackAsync(1);
-        await ExpectProgramsAsync(previous);
+        await ExpectProgramsAsync(KubernetesCluster.PreviousServer);
         await application.CompleteAsync();
 
         static Task<string> ObjectsAsync() =>
@@ -117,13 +117,11 @@ public sealed class MaintenanceTests
                 "jsonpath={.items[*].metadata.uid}"
             );
 
-        async Task ExpectProgramsAsync(string artifacts)
+        async Task ExpectProgramsAsync(string server)
         {
             await release.HealthyAsync();
             Assert.Equal(objects, await ObjectsAsync());
-            var digest = Convert.ToHexStringLower(
-                SHA256.HashData(await File.ReadAllBytesAsync(Path.Combine(artifacts, "server/logcluster")))
-            );
+            var digest = Convert.ToHexStringLower(SHA256.HashData(await File.ReadAllBytesAsync(server)));
             for (var id = 0; id < 3; id++)
                 Assert.StartsWith(
                     digest,
