@@ -6,6 +6,11 @@ namespace LogCluster.Wording;
 /// <summary>Parses and prints times.</summary>
 public static partial class TimeText
 {
+    private static bool _isLocal;
+
+    /// <summary>Replaces UTC by the zone of this machine, for the whole process. Call it before the first time is printed.</summary>
+    public static void UseLocalTime() => _isLocal = true;
+
     /// <summary>Parses ms since 1970 or ISO 8601 (UTC by default); otherwise returns null.</summary>
     public static long? TryParseTimeMs(string text)
     {
@@ -16,7 +21,7 @@ public static partial class TimeText
             && DateTimeOffset.TryParse(
                 text,
                 CultureInfo.InvariantCulture,
-                DateTimeStyles.AssumeUniversal | DateTimeStyles.AdjustToUniversal,
+                (_isLocal ? DateTimeStyles.AssumeLocal : DateTimeStyles.AssumeUniversal) | DateTimeStyles.AdjustToUniversal,
                 out var time
             )
             ? time.ToUnixTimeMilliseconds()
@@ -25,8 +30,13 @@ public static partial class TimeText
 
     public static string ToIso(long timestampMs) =>
         timestampMs is >= 0 and <= 253_402_300_799_999
-            ? DateTimeOffset.FromUnixTimeMilliseconds(timestampMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture)
+            ? ToIso(DateTimeOffset.FromUnixTimeMilliseconds(timestampMs))
             : timestampMs.ToString(CultureInfo.InvariantCulture);
+
+    private static string ToIso(DateTimeOffset time) =>
+        _isLocal
+            ? time.ToLocalTime().ToString("yyyy-MM-dd'T'HH:mm:ss.fffzzz", CultureInfo.InvariantCulture)
+            : time.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
     [GeneratedRegex(@"^\d{4}-\d{2}-\d{2}([T ]\d{2}:\d{2}(:\d{2}(\.\d{1,7})?)?(Z|[+-]\d{2}:\d{2})?)?$", RegexOptions.ExplicitCapture)]
     private static partial Regex IsoTime();

@@ -39,7 +39,8 @@ public static class WarningText
             PlanWarning.ProducerFenced(var open) =>
                 $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
                     + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
-            PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. Its open connections and its ACLs stay.",
+            PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. "
+                + "LogCluster closes its connections, but Apache Kafka does not. Its ACLs stay.",
             _ => throw new UnreachableException($"{warning} has no sentence."),
         };
 }

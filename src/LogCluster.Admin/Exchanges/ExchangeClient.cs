@@ -111,7 +111,8 @@ public sealed class ExchangeClient(AdminClient admin)
         string type,
         string[] bindings,
         int? partitions,
-        IEnumerable<KeyValuePair<string, string>> config
+        IEnumerable<KeyValuePair<string, string>> config,
+        bool validateOnly = false
     )
     {
         var widest = (await RequireTargetsAsync(bindings)).MaxBy(topic => topic.Partitions.Min(partition => partition.Replicas.Count));
@@ -123,12 +124,12 @@ public sealed class ExchangeClient(AdminClient admin)
         };
         foreach (var (key, value) in config)
             settings[key] = value;
-        await admin.Topics.CreateAsync(name, partitions, replicas, settings);
+        await admin.Topics.CreateAsync(name, partitions, replicas, settings, validateOnly);
         return settings;
     }
 
     /// <summary>Adds bindings to existing topics, or removes bindings that the exchange has.</summary>
-    public async Task ChangeBindingsAsync(string name, string[] bindings, bool adds)
+    public async Task ChangeBindingsAsync(string name, string[] bindings, bool adds, bool validateOnly = false)
     {
         var exchange = await RequireAsync(name);
         if (adds)
@@ -136,11 +137,7 @@ public sealed class ExchangeClient(AdminClient admin)
         else if (bindings.Except(exchange.Bindings, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
             throw new AdminException($"Exchange {name} has no binding {unknown}. It has: {string.Join(' ', exchange.Bindings)}");
         var operation = adds ? ConfigChange.AppendOperation : ConfigChange.SubtractOperation;
-        await admin.Configs.ApplyAsync(
-            ResourceName.Topic(name),
-            [new(BindingsKey, operation, string.Join(',', bindings))],
-            validateOnly: false
-        );
+        await admin.Configs.ApplyAsync(ResourceName.Topic(name), [new(BindingsKey, operation, string.Join(',', bindings))], validateOnly);
     }
 
     /// <summary>A node accepts a target that does not exist yet, but from a person it is more likely a typo.</summary>

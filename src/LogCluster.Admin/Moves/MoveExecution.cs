@@ -55,7 +55,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new AdminException(
-                        $"{done} of {own.Count} partitions have moved, and {movingCount} are moving.",
+                        $"Partitions moved: {done} of {own.Count}, with {movingCount} still under way.",
                         AdminFault.MovesUnfinished
                     );
                 }

@@ -46,6 +46,8 @@ public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPar
     public void RequireComplete()
     {
         if (Failed.Count > 0)
-            throw new AdminException($"{Failed.Count} of {PartitionCount} partitions were not trimmed: {Failed.Values.First()}.");
+            throw new AdminException(
+                $"Could not trim {Failed.Count} of {PartitionCount} partition{(PartitionCount == 1 ? "" : "s")}: {Failed.Values.First()}."
+            );
     }
 }

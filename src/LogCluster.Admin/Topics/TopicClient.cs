@@ -136,8 +136,13 @@ public sealed class TopicClient(Cluster cluster)
     }
 
     /// <summary>Creates one topic, or throws. Null as a number stands for the default of the cluster.</summary>
-    public async Task CreateAsync(string name, int? partitions, short? replicas, IEnumerable<KeyValuePair<string, string>> config) =>
-        (await CreateAsync([name], new(partitions, replicas, config), validateOnly: false))[0].RequireSuccess();
+    public async Task CreateAsync(
+        string name,
+        int? partitions,
+        short? replicas,
+        IEnumerable<KeyValuePair<string, string>> config,
+        bool validateOnly = false
+    ) => (await CreateAsync([name], new(partitions, replicas, config), validateOnly))[0].RequireSuccess();
 
     /// <summary>Creates as many of these topics as it can, and returns the outcome for each.</summary>
     public async Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<string> names, TopicLayout layout, bool validateOnly)

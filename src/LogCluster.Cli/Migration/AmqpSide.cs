@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Security;
+using System.Security.Authentication;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -23,10 +24,15 @@ internal sealed class AmqpSide : IDisposable
 
     private readonly ConnectionFactory _amqp;
     private readonly HttpClient _http;
+    private readonly string _loginAdvice;
+    private readonly string _apiOption;
 
     /// <param name="password">Replaces that of the address; null for none.</param>
-    public AmqpSide(Uri address, Uri? api, string? password, TimeSpan timeout)
+    /// <param name="loginAdvice">The sentence that follows a refused login.</param>
+    /// <param name="apiOption">The option that names the management API of this end.</param>
+    public AmqpSide(Uri address, Uri? api, string? password, TimeSpan timeout, string loginAdvice, string apiOption)
     {
+        (_loginAdvice, _apiOption) = (loginAdvice, apiOption);
         _amqp = new()
         {
             Uri = address,
@@ -65,6 +71,8 @@ internal sealed class AmqpSide : IDisposable
 
     public string User => _amqp.UserName;
 
+    private string ApiAdvice => $"Turn the management API on, or name its address with {_apiOption} http://HOST:PORT.";
+
     public async Task<IConnection> ConnectAsync(string virtualHost, CancellationToken cancellation)
     {
         _amqp.VirtualHost = virtualHost;
@@ -74,7 +82,13 @@ internal sealed class AmqpSide : IDisposable
         }
         catch (BrokerUnreachableException e)
         {
-            throw new AdminException($"Cannot open vhost {virtualHost} at {_amqp.Endpoint}: {e.GetBaseException().Message}");
+            throw Failure(
+                $"Cannot open vhost {virtualHost} at {_amqp.Endpoint}",
+                e,
+                e.InnerException is AuthenticationFailureException or OperationInterruptedException
+                    ? _loginAdvice
+                    : "Check that this is the port for AMQP, and that no firewall blocks it."
+            );
         }
     }
 
@@ -96,13 +110,29 @@ internal sealed class AmqpSide : IDisposable
             if (isOptional && response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.MethodNotAllowed)
                 return null;
             var reason = text is ['{', ..] ? $"{JsonNode.Parse(text)!["reason"]}" : response.ReasonPhrase;
-            throw new AdminException($"{_http.BaseAddress}{path} responds with {(int)response.StatusCode}: {reason}");
+            var advice = response.StatusCode switch
+            {
+                HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden => $"\n{_loginAdvice} On RabbitMQ it needs the tag administrator.",
+                HttpStatusCode.NotFound => $"\n{ApiAdvice}",
+                _ => "",
+            };
+            throw new AdminException($"{_http.BaseAddress}{path} responds with {(int)response.StatusCode}: {reason}{advice}");
         }
         catch (Exception e)
             when (e is HttpRequestException or JsonException or OperationCanceledException { InnerException: TimeoutException })
         {
-            throw new AdminException($"No management API responds at {_http.BaseAddress}: {e.GetBaseException().Message}");
+            throw Failure($"Cannot use the management API at {_http.BaseAddress}", e, ApiAdvice);
         }
+    }
+
+    private static AdminException Failure(string attempt, Exception failure, string advice)
+    {
+        var cause = failure;
+        while (cause is not AuthenticationException && cause.InnerException is { } inner)
+            cause = inner;
+        if (cause is AuthenticationException)
+            advice = "Check that this port has TLS. Use a host name of its certificate, and set SSL_CERT_FILE to the file of its CA.";
+        return new($"{attempt}: {failure.GetBaseException().Message}\n{advice}");
     }
 
     public void Dispose() => _http.Dispose();

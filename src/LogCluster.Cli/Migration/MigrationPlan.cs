@@ -35,7 +35,14 @@ internal sealed class MigrationPlan
         );
 
     public string Summary =>
-        string.Join(", ", _sections.Where(section => section.Value.Count > 0).Select(section => $"{section.Key}: {section.Value.Count}"));
+        string.Join(
+            ", ",
+            _sections
+                .Where(section => section.Value.Count > 0)
+                .Select(section => $"{section.Value.Count} {(section.Value.Count > 1 ? section.Key : SingularOf(section.Key))}")
+        );
+
+    private static string SingularOf(string section) => section == "policies" ? "policy" : section.TrimEnd('s');
 
     /// <param name="hosts">Empty for all virtual hosts.</param>
     public static async Task<MigrationPlan> ReadAsync(AmqpSide source, AmqpSide target, string[] hosts, CancellationToken cancellation)

@@ -45,7 +45,7 @@ internal sealed class DumpOutput(OutputFormat format, TextWriter output) : IDisp
         }
 
         _array?.BeginItem();
-        output.Write(Encoding.UTF8.GetString(_line.GetBuffer(), 0, (int)_line.Length));
+        output.Write(Encoding.UTF8.GetString(JsonColours.Paint(_line.GetBuffer().AsSpan(0, (int)_line.Length))));
         if (_array is null)
             output.Write('\n');
     }

@@ -149,7 +149,7 @@ internal sealed class JsonRowWriter(TextWriter output, string[] columns, JsonArr
         }
 
         array?.BeginItem();
-        output.Write(Encoding.UTF8.GetString(_line.GetBuffer(), 0, (int)_line.Length));
+        output.Write(Encoding.UTF8.GetString(JsonColours.Paint(_line.GetBuffer().AsSpan(0, (int)_line.Length))));
         if (array is null)
             output.Write('\n');
     }

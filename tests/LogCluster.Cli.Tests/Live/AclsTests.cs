@@ -30,7 +30,7 @@ public sealed class AclsTests
         (await logctl.RunAsync("acls add alice read,write topic/sal*")).Succeeded();
         (await logctl.RunAsync("acls delete alice write topic/sal*")).Succeeded();
         (await logctl.RunAsync("acls delete alice read topic/salaries")).Failed(1, "There is no ACL");
-        (await logctl.RunAsync("acls add alice eat topic/salaries")).Failed(2, "eat is no operation");
+        (await logctl.RunAsync("acls add alice eat topic/salaries")).Failed(2, "eat is not a known operation");
         Assert.Equal(
             "User:alice,allow,read,topic/sal*,prefixed,*",
             (await logctl.RunAsync("acls list topic/salaries -o csv")).Succeeded().Lines[1..].Single()

@@ -113,7 +113,7 @@ public sealed class DrainTests
             )
         ).EndedWith(1);
         Assert.Contains(
-            "0 of 1 partitions have moved, and 1 are moving. To go on, run the same command again.",
+            "Partitions moved: 0 of 1, with 1 still under way. To go on, run the same command again.",
             await File.ReadAllTextAsync(shown),
             StringComparison.Ordinal
         );

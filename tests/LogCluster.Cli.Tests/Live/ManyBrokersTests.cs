@@ -160,7 +160,7 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         (await Logctl.RunAsync($"partitions move {topic}:0 --to 9 --execute")).Failed(1, "");
         (await Logctl.RunAsync($"partitions move {topic}:0 --to x")).Failed(2, "is not a broker id");
         (await Logctl.RunAsync($"partitions move {topic}:0")).Failed(2, "Specify --to, --log-dir or --cancel");
-        (await Logctl.RunAsync($"partitions elect-leader {topic}:0 --unclean")).Failed(2, "--execute");
+        (await Logctl.RunAsync($"partitions elect-leader {topic}:0 --unclean")).Failed(0, "Nothing was changed. Use --execute");
     }
 
     [Fact]

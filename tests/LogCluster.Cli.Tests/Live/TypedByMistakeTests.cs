@@ -109,7 +109,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         using var directory = new TemporaryDirectory();
         var partitions = directory.Write("partitions.json", $$"""{"partitions": [{"topic": "{{name}}", "partition": 1}]}""");
         Assert.Contains(
-            "led already",
+            "needs no election",
             (await Logctl.RunAsync($"partitions elect-leader --election-type unclean --path-to-json-file {partitions}")).Succeeded().Output,
             StringComparison.Ordinal
         );
@@ -245,7 +245,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         Assert.Empty((await Logctl.RunAsync($"consume {name}-0")).Succeeded().Lines);
         Assert.Equal(["a", "b"], (await Logctl.RunAsync($"consume {name}-1")).Succeeded().Lines);
         Assert.Contains(
-            "led already",
+            "needs no election",
             (await Logctl.RunAsync($"partitions elect-leader {name}-1")).Succeeded().Output,
             StringComparison.Ordinal
         );

@@ -39,7 +39,7 @@ internal static class InspectionScenarios
         using var producer = new ProducerBuilder<string, string>(new ProducerConfig { BootstrapServers = bootstrap }).Build();
         await producer.ProduceAsync(name, new() { Key = "needle", Value = "of librdkafka" });
         Assert.Matches(
-            $@"^Found 2 among \d+ records of {name}-\d+(, | and ){name}-\d+\.",
+            $@"^Found 2 matches in \d+ records of {name}-\d+(, | and ){name}-\d+\.",
             (await logctl.RunAsync($"search {name} --key needle")).Errors
         );
     }

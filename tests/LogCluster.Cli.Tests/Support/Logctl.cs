@@ -160,6 +160,8 @@ internal sealed record CommandResult(string Typed, int ExitCode, string Output, 
     /// <summary>The objects of <c>--output jsonl</c>.</summary>
     public JsonElement[] Objects => [.. Lines.Select(line => JsonDocument.Parse(line).RootElement)];
 
+    public override string ToString() => $"{Typed}: exit code {ExitCode}\n{Errors}\n{Output}";
+
     public CommandResult Succeeded() => EndedWith(0);
 
     /// <summary>Checks the exit code and the reason, and that there is no stack trace.</summary>

@@ -37,6 +37,8 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public ClusterTarget Target => ClusterTarget.Of(parsed, common);
 
+    public bool IsDryRun => parsed.GetValue(common.DryRun);
+
     public TimeSpan Timeout => parsed.GetValue(common.Timeout) ?? TimeSpan.FromSeconds(30);
 
     public AdminClient Admin =>
@@ -135,6 +137,14 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             Errors.WriteLine(SafeText.Escape(WarningText.Of(warning)));
     }
 
+    /// <summary>In a dry run, says that the command would make this change, and returns true.</summary>
+    public bool OnlyPreviews(string change)
+    {
+        if (IsDryRun)
+            Errors.WriteLine(SafeText.Escape($"Would {change}."));
+        return IsDryRun;
+    }
+
     public RowWriter Rows(params string[] columns) => RowWriter.Create(Format, Output, columns);
 
     /// <summary>The rows of a list. If it is empty, a person gets the sentence <paramref name="none"/> on stderr.</summary>
@@ -173,14 +183,24 @@ internal sealed class LogctlCommand(string name, string description, params stri
 
     /// <summary>
     /// Runs an <paramref name="action"/> that changes the cluster, whose result is the exit code. A change is complete or fails, so a
-    /// broker that does not respond is only worth a note: after exit code 1 a script would make the change again.
+    /// broker that does not respond is only worth a note: after exit code 1 a script would make the change again. The action
+    /// changes nothing with <c>--dry-run</c>, nor without <c>--execute</c> if the command has that option.
     /// </summary>
-    public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
+    public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task<int>> action)
+    {
+        Options.Add(common.DryRun);
+        var execute = Options.OfType<Option<bool>>().FirstOrDefault(option => option.Name == "--execute");
+        return With(common, async context =>
         {
+            if (context.IsDryRun && execute is not null && context.Get(execute))
+                throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
             var exitCode = await action(context);
             context.NoteGaps();
+            if (context.IsDryRun && execute is null)
+                CommandContext.Errors.WriteLine("Nothing was changed. Omit --dry-run to make the change.");
             return exitCode;
         });
+    }
 
     /// <summary>Runs an <paramref name="action"/> that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
@@ -190,6 +210,8 @@ internal sealed class LogctlCommand(string name, string description, params stri
         SetAction(
             async (parsed, cancellation) =>
             {
+                if (parsed.GetValue(common.LocalTime))
+                    TimeText.UseLocalTime();
                 using var context = new CommandContext(parsed, common, cancellation);
                 try
                 {

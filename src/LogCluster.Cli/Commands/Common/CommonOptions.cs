@@ -56,6 +56,12 @@ internal sealed class CommonOptions
             CustomParser = OutputFormats.Parse,
         };
 
+    public Option<bool> LocalTime { get; } =
+        new("--local-time") { Description = "Prints and reads times in the zone of this machine (TZ), instead of UTC.", Recursive = true };
+
+    /// <summary>Each command that changes something has it.</summary>
+    public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows what would change." };
+
     public CommonOptions()
     {
         Output.HelpName = OutputFormats.Names;
@@ -75,6 +81,7 @@ internal sealed class CommonOptions
         root.Options.Add(ClientFile);
         root.Options.Add(Timeout);
         root.Options.Add(Output);
+        root.Options.Add(LocalTime);
     }
 }
 

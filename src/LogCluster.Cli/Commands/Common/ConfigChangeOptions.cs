@@ -37,17 +37,13 @@ internal sealed class ConfigChangeOptions
         return changes;
     }
 
-    /// <summary>Makes the changes. With <c>--validate-only</c> it only has them checked, and shows their warnings.</summary>
-    public static async Task ApplyAsync(
-        CommandContext context,
-        ResourceName resource,
-        IReadOnlyList<ConfigChange> changes,
-        bool validateOnly
-    )
+    /// <summary>Makes the changes. With <c>--dry-run</c> it only has them checked, and shows their warnings.</summary>
+    public static async Task ApplyAsync(CommandContext context, ResourceName resource, IReadOnlyList<ConfigChange> changes)
     {
         var change = new SettingsChange(context.Admin, resource);
-        var plan = validateOnly ? await change.PlanAsync(changes) : new(changes);
-        await change.ApplyAsync(plan, validateOnly);
+        var plan = context.IsDryRun ? await change.PlanAsync(changes) : new(changes);
+        await change.ApplyAsync(plan, context.IsDryRun);
+        context.OnlyPreviews($"change {string.Join(", ", changes.Select(one => one.Name))} of {resource}");
         context.Warn(plan.Warnings);
     }
 }

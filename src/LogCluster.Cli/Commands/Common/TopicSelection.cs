@@ -85,7 +85,7 @@ internal static class TopicSelection
 /// <summary><c>--if-exists</c>: lets a command pass over topics that do not exist.</summary>
 internal static class IfExistsOption
 {
-    public static Option<bool> Create() => new("--if-exists") { Description = "Passes over topics that do not exist." };
+    public static Option<bool> Create() => new("--if-exists") { Description = "Skips topics that do not exist." };
 
     /// <summary>The wanted topics. One that does not exist fails the command unless the option is given.</summary>
     public static List<TopicInfo> Select(

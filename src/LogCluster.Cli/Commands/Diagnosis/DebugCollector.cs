@@ -45,8 +45,8 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         foreach (var broker in silent)
             bundle.AddMissing($"node {broker.Id}", $"does not respond on {broker.Address}");
         CommandContext.Errors.WriteLine(
-            $"Collecting from {brokers.Count - silent.Count} of {brokers.Count} "
-                + $"brokers{(ClusterGaps.Silence(silent.ConvertAll(broker => broker.Id.Value)) is { } silence ? $": {silence}" : "")}"
+            $"Collecting from {brokers.Count - silent.Count} of {Units.Count(brokers.Count, "broker")}"
+                + $"{(ClusterGaps.Silence(silent.ConvertAll(broker => broker.Id.Value)) is { } silence ? $": {silence}" : "")}"
         );
         var responding = brokers.Where(broker => broker.Responds).Select(broker => broker.Info).ToList();
         var controllers = (await context.Admin.Controllers.FindAsync().WaitAsync(context.Cancellation)).Where(controller =>

@@ -44,7 +44,7 @@ internal static class DebugBundleCommand
             CommandContext.Errors.WriteLine(
                 missing == 0
                     ? $"Wrote {written}."
-                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {missing} part{(missing == 1 ? "" : "s")} that could not "
+                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {Units.Count(missing, "part")} that could not "
                         + "be collected."
             );
         });

@@ -17,7 +17,7 @@ internal static class HealthCommand
     {
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "Waits until all is well, at most this long (90s, 5m).");
         var disk = Parameter
-            .WithValue<double>("--disk-full", "PERCENT", "From which percentage on a disk counts as full.")
+            .WithValue<double>("--disk-full", "PERCENT", "A disk counts as full at this percentage.")
             .ByDefault(HealthReport.DefaultDiskPercentMax);
         var stop = Parameter.WithValue<int?>(
             "--before-stop",

@@ -148,7 +148,7 @@ internal static class LogVerifyCommand
             )
                 CommandContext.Errors.WriteLine(
                     $"A running node uses {directory} and changes its files. Stop it first: "
-                        + "otherwise a fault at the end of a log may be none."
+                        + "otherwise a write in progress can look like a fault."
                 );
             if (DataDirectoryCheck.IsPartition(path))
                 new DataDirectoryCheck(Path.GetDirectoryName(path)!, report).RunPartition(Path.GetFileName(path), context.Cancellation);
@@ -171,11 +171,12 @@ internal static class LogVerifyCommand
         }
 
         CommandContext.Errors.WriteLine(
-            $"{report.Partitions} partitions, {report.Files} files, {report.Batches} batches, {report.Records} records checked."
+            $"Checked {Units.Count(report.Partitions, "partition")}, {Units.Count(report.Files, "file")}, "
+                + $"{Units.Count(report.Batches, "batch")} and {Units.Count(report.Records, "record")}."
         );
         if (faults.Count == 0)
             return ExitCode.Done;
-        CommandContext.Errors.WriteLine($"{faults.Count} fault{(faults.Count == 1 ? "" : "s")}; the first: {faults[0]}");
+        CommandContext.Errors.WriteLine($"{Units.Count(faults.Count, "fault")}; the first: {faults[0]}");
         return ExitCode.Failed;
     }
 }

@@ -21,7 +21,7 @@ internal static class LogRepairCommand
             Description = "Directories of partitions of a stopped node. Without --execute also data directories (entries of log.dirs).",
             Arity = ArgumentArity.OneOrMore,
         };
-        var dryRun = new Option<bool>("--dry-run") { Description = "Only says what it would do and what is lost, as without --execute." };
+
         var execute = new Option<bool>("--execute")
         {
             Description = "Repairs the partitions. The original of each file stays beside it, with the suffix .damaged.",
@@ -34,14 +34,8 @@ internal static class LogRepairCommand
         )
         {
             paths,
-            dryRun,
             execute,
-        }.WithAction(common, context =>
-        {
-            if (context.Get(dryRun) && context.Get(execute))
-                throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
-            return Task.FromResult(Repair(context, context.Get(paths), context.Get(execute)));
-        });
+        }.WithChange(common, context => Task.FromResult(Repair(context, context.Get(paths), context.Get(execute))));
     }
 
     private static int Repair(CommandContext context, string[] paths, bool executes)
@@ -86,9 +80,9 @@ internal static class LogRepairCommand
             return ExitCode.Done;
         var left = steps.Count(step => step.IsLeft);
         CommandContext.Errors.WriteLine(
-            $"{steps.Count - left} repair{(steps.Count - left == 1 ? "" : "s")} {(executes ? "done" : "planned")}, "
-                + $"{steps.Sum(step => step.LostCount)} offsets lost, "
-                + $"{left} faults left.{(executes ? "" : " --execute repairs the partitions whose directories are named.")}"
+            $"{Units.Count(steps.Count - left, "repair")} {(executes ? "done" : "planned")}, "
+                + $"{Units.Count(steps.Sum(step => step.LostCount), "offset")} lost, "
+                + $"{Units.Count(left, "fault")} left.{(executes ? "" : " --execute repairs the partitions whose directories are named.")}"
         );
         return executes && left == 0 ? ExitCode.Done : ExitCode.Failed;
     }

@@ -333,8 +333,10 @@ internal static class GroupsHoldCommand
             var hold = new GroupHold(context.Admin, group);
             var position = context.Get(uncommitted) is { } typed ? TypedPosition.Parse(uncommitted.Name, typed) : null;
             var plan = await hold.PlanAsync(isHeld: verb == "hold", position);
-            var hasChanged = await hold.ApplyAsync(plan);
             context.Warn(plan.Warnings);
+            if (context.OnlyPreviews($"{verb} group {group}"))
+                return;
+            var hasChanged = await hold.ApplyAsync(plan);
             var outcome =
                 plan.IsHeld ? "held"
                 : hasChanged ? "released"

@@ -14,7 +14,8 @@ internal static class OffsetsLagCommand
         var total = new Option<bool>("--total")
         {
             Description =
-                "One row for each group: the total lag in records, and the highest in seconds. Partitions without a commit count apart.",
+                "One row for each group: the total lag in records, and the highest in seconds. "
+                + "Partitions without a commit have their own columns.",
         };
         var topics = TopicSelection.Option();
         var watch = WatchOption.Create();

@@ -16,7 +16,7 @@ internal static class OffsetsPeekCommand
         var count = CountOption.Create("N records of each partition.", 1);
         var command = new LogctlCommand(
             "peek",
-            "Prints the records that a group reads next. To pass one: logctl offsets skip.",
+            "Prints the records that a group reads next. To skip one: logctl offsets skip.",
             "logctl offsets peek billing",
             "logctl offsets peek billing --topic orders:0 --count 5 --hex"
         )

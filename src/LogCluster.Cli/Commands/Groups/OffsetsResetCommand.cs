@@ -17,11 +17,11 @@ internal static class OffsetsResetCommand
         var to = Parameter.WithValue<string?>("--to", "WHERE", $"The new position: {PositionText.Help}.");
         var key = Parameter.WithValue<string?>("--to-key", "KEY", "The first record with this key. Other partitions stay as they are.");
         var shift = Parameter.WithValue<long?>("--shift", "N", "Moves by N records, backwards if negative, within the limits of the log.");
-        var file = Parameter.WithValue<string?>("--file", "FILE", "A file that offsets export wrote.", "-f");
+        var file = Parameter.WithValue<string?>("--file", "FILE", "A file that offsets export wrote.");
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "reset",
-            "Moves the committed offsets of a group that is stopped or held. Only shows the difference without --execute.",
+            "Moves the committed offsets of a group that is stopped or held. Without --execute it only shows the difference.",
             "logctl offsets reset billing --topic orders --to earliest",
             "logctl offsets reset billing --all-topics --to 2026-01-31T12:00:00Z --execute",
             "logctl offsets reset billing --topic orders:0,1 --to 2h",
@@ -51,7 +51,7 @@ internal static class OffsetsResetCommand
             if ((!hasSelection && context.Get(file) is null) || (selected.Count > 0 && context.Get(allTopics)))
                 throw new WrongCommandLineException("Specify the partitions: --topic orders, --topic orders:0,1 or --all-topics.");
             if (position is OffsetPosition.Since since)
-                await CommandContext.Errors.WriteLineAsync($"--to {context.Get(to)} means {TimeText.ToIso(since.TimestampMs)}, in UTC.");
+                await CommandContext.Errors.WriteLineAsync($"--to {context.Get(to)} means {TimeText.ToIso(since.TimestampMs)}.");
             var offsets = context.Get(file) is { } path ? OffsetAssignments.ReadFile(path) : null;
             var partitions = selected.Count > 0 ? await TopicSelection.ResolveAsync(context.Admin, selected) : [];
             await RunAsync(context, execute, context.Get(name), reset => offsets is not null ? reset.PlanAsync(offsets)

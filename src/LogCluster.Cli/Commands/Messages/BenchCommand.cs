@@ -33,7 +33,7 @@ internal static class BenchProduceCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to write to, which must exist." };
-        var records = Parameter.WithValue<long>("--records", "N", "Number of records.", "-n").ByDefault(100_000);
+        var records = Parameter.WithValue<long>("--records", "N", "Number of records.").ByDefault(100_000);
         var size = Parameter.WithValue<int>("--size", "BYTES", "Bytes of each value.").ByDefault(1_000);
         var codec = CodecOption.Create();
         var acks = AcksOption.Create();
@@ -53,6 +53,8 @@ internal static class BenchProduceCommand
             if (context.Get(records) < 1 || context.Get(size) is < 0 or > ValueBytesMax)
                 throw new WrongCommandLineException($"--records must be at least 1, and --size between 0 and {ValueBytesMax}.");
             var target = await context.Cluster.RequireTopicAsync(context.Get(topic));
+            if (context.OnlyPreviews($"write {Units.Count(context.Get(records), "record")} to {target.Name}"))
+                return;
             var settings = new ProducerSettings { Codec = context.Get(codec), Acks = context.Get(acks) ?? ProducerSettings.AllReplicas };
             using var producer = await RecordProducer.CreateAsync(context.Cluster, target, settings);
             var value = new byte[context.Get(size)];
@@ -82,7 +84,7 @@ internal static class BenchConsumeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to read." };
-        var records = Parameter.WithValue<long?>("--records", "N", "The most records to read.", "-n");
+        var records = Parameter.WithValue<long?>("--records", "N", "The most records to read.");
         return new LogctlCommand("consume", "Reads records and shows the rate.", "logctl bench consume load --records 1000000")
         {
             topic,

@@ -51,6 +51,8 @@ internal static class ProduceCommand
         }
 
         var targets = partition is { } wanted ? [topic.RequirePartition(wanted)] : topic.Ids;
+        if (context.OnlyPreviews($"write the input to {topic.Name}"))
+            return;
         var reachable = await context.Cluster.Leaders.WithoutLostAsync(targets);
         if (reachable.Count == 0)
         {
@@ -147,7 +149,7 @@ internal static class ProduceCommand
                 : $"{topic}-{entry.Key} at offsets {entry.Value.FirstOffset} to {entry.Value.LastOffset}"
             )
             .ToList();
-        return $"Wrote {records} record{(records == 1 ? "" : "s")} to "
+        return $"Wrote {Units.Count(records, "record")} to "
             + $"{string.Join(", ", places.Take(ReceiptPartitionsMax))}{(places.Count > ReceiptPartitionsMax ? ", ..." : "")}.";
     }
 
@@ -165,7 +167,7 @@ internal sealed class ProduceOptions
     public Argument<string> Topic { get; } = new("topic") { Description = "The topic to write to, which must exist." };
 
     public Option<string[]> Files { get; } =
-        Parameter.Repeatable("--file", "FILE", "Reads lines from the file instead of stdin; repeatable.", "-f");
+        Parameter.Repeatable("--file", "FILE", "Reads lines from the file instead of stdin; repeatable.");
 
     public Option<string?> Format { get; } =
         new Option<string?>("--format")

@@ -39,11 +39,14 @@ internal static class QueueReader
             CommandContext.Errors.WriteLine("No records.");
         else if (verdict == AcknowledgeType.Release)
             CommandContext.Errors.WriteLine(
-                $"Warning: this cost each of the {printed} records an attempt. After share.delivery.count.limit attempts, by default 5, "
-                    + "no worker gets a record any more. To look only, omit --share-group."
+                $"Warning: this cost {(printed == 1 ? "the record" : $"each of the {printed} records")} an attempt. "
+                    + "After share.delivery.count.limit attempts, by default 5, "
+                    + "no worker gets a record any more. To only look, omit --share-group."
             );
         else if (!context.IsGiven(options.Ack))
-            CommandContext.Errors.WriteLine($"Accepted {printed} records, so no worker gets them. To look only, omit --share-group.");
+            CommandContext.Errors.WriteLine(
+                $"Accepted {Units.Count(printed, "record")}, which no worker will get. To only look, omit --share-group."
+            );
     }
 
     private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType verdict)

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Admin.Logs;
@@ -16,6 +17,7 @@ internal sealed class RecordPrinter : IDisposable
     private readonly BytesInJson _bytes;
     private readonly RecordTemplate? _template;
     private readonly BufferedStream _stream = new(Console.OpenStandardOutput(), 1 << 16);
+    private readonly ArrayBufferWriter<byte> _json = new();
     private readonly RowWriter? _rows;
     private bool _any;
 
@@ -60,7 +62,7 @@ internal sealed class RecordPrinter : IDisposable
                     _stream.WriteByte((byte)'\t');
                 }
 
-                _stream.Write(Terminal.ForStdout(record.Value));
+                _stream.Write(JsonColours.Paint(Terminal.ForStdout(record.Value)));
                 _stream.WriteByte((byte)'\n');
                 break;
             case RecordFormat.Raw:
@@ -77,7 +79,7 @@ internal sealed class RecordPrinter : IDisposable
                     TimeText.ToIso(record.TimestampMs),
                     Text(record.Key),
                     Text(record.Value),
-                    record.Headers.Select(header => $"{header.Key}={Text(header.Value)}")
+                    ShowHeaders(record.Headers)
                 );
                 break;
         }
@@ -91,10 +93,19 @@ internal sealed class RecordPrinter : IDisposable
     {
         if (_format == RecordFormat.Json)
             _stream.Write(_any ? ",\n "u8 : "["u8);
-        using (var json = new Utf8JsonWriter(_stream, JsonText.Options))
+        _json.ResetWrittenCount();
+        using (var json = new Utf8JsonWriter(_json, JsonText.Options))
             RecordJson.Write(json, record, _bytes, writer => decoded?.WriteProperty(writer));
+        _stream.Write(JsonColours.Paint(_json.WrittenSpan));
         if (_format == RecordFormat.Jsonl)
             _stream.WriteByte((byte)'\n');
+    }
+
+    /// <summary>A table omits the binary header in which AMQP keeps the properties of a message.</summary>
+    public static Shown ShowHeaders(IEnumerable<KeyValuePair<string, byte[]?>> headers)
+    {
+        var all = headers.Select(header => $"{header.Key}={Text(header.Value)}").ToList();
+        return new(all, string.Join(',', all.Where(header => !header.StartsWith("amqp.head=", StringComparison.Ordinal))));
     }
 
     public static string? Text(byte[]? bytes) => bytes is null ? null : Encoding.UTF8.GetString(bytes);

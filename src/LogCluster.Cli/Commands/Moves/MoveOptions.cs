@@ -12,8 +12,6 @@ internal sealed class MoveOptions
 {
     public Option<bool> Execute { get; } = ExecuteOption.Create();
 
-    public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows the plan, as without --execute." };
-
     public Option<string?> Throttle { get; } =
         Parameter.WithValue<string?>(
             "--throttle",
@@ -36,15 +34,13 @@ internal sealed class MoveOptions
 
     public void AddTo(Command command)
     {
-        foreach (var option in new Option[] { Execute, DryRun, Throttle, Wait, Partitions })
+        foreach (var option in new Option[] { Execute, Throttle, Wait, Partitions })
             command.Options.Add(option);
     }
 
-    /// <summary>Fails if the options contradict each other. Call it before the first request.</summary>
+    /// <summary>Fails if an option has a wrong value. Call it before the first request.</summary>
     public MoveSettings Read(CommandContext context)
     {
-        if (context.Get(Execute) && context.Get(DryRun))
-            throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
         var rate = context.Get(Throttle) is { } text
             ? Units.ParseSize(text) is > 0 and var size
                 ? size
@@ -63,13 +59,14 @@ internal sealed class MoveOptions
             ShowBrokers(context, layout, moves);
         context.Output.Flush();
         if (movingCount > 0)
-            CommandContext.Errors.WriteLine($"Partitions that are moving already: {movingCount}.");
+            CommandContext.Errors.WriteLine($"Already moving: {Units.Count(movingCount, "partition")}.");
         var copied = moves.Count(move => move.Adding.Any());
         CommandContext.Errors.WriteLine(
             moves.Count == 0
                 ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
-                : $"Partitions that get new replicas: {copied}, with {Units.Size(moves.Sum(move => move.Bytes))} to copy. "
-                    + $"Those that only get another preferred leader: {moves.Count - copied}."
+                : $"The plan gives {Units.Count(copied, "partition")} new replicas, "
+                    + $"with {Units.Size(moves.Sum(move => move.Bytes))} to copy."
+                    + (moves.Count == copied ? "" : $" For {moves.Count - copied} more, only the preferred leader changes.")
         );
     }
 

@@ -20,7 +20,7 @@ internal sealed class MoveProgress : IDisposable
         if (!Console.IsErrorRedirected || Stopwatch.GetElapsedTime(_reportedAt) < ReportInterval)
             return;
         _reportedAt = Stopwatch.GetTimestamp();
-        Console.Error.WriteLine($"{done} of {total} partitions have moved");
+        Console.Error.WriteLine($"Moved {done} of {Units.Count(total, "partition")}");
     }
 
     public void Dispose() => _progress?.Dispose();

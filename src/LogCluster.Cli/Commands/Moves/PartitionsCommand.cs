@@ -66,18 +66,42 @@ internal static class PartitionsElectCommand
                 throw new WrongCommandLineException("Name the partitions or use --all, but not both.");
             if (context.Get(unclean) && context.Get(names).Length == 0 && !context.Get(all))
                 throw new WrongCommandLineException("--unclean may lose records: name the partitions, or use --all.");
-            if (context.Get(unclean) && !context.Get(execute))
-                throw new WrongCommandLineException("--unclean may lose records: confirm it with --execute.");
+
             var selected =
                 context.Get(names).Length == 0
                     ? null
                     : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
+            if (context.IsDryRun || (context.Get(unclean) && !context.Get(execute)))
+            {
+                await PreviewAsync(context, selected, context.Get(unclean));
+                ExecuteOption.Remind(context, execute);
+                return ExitCode.Done;
+            }
+
             var response = await context.Admin.Reassignments.ElectLeadersAsync(selected, context.Get(unclean));
             var state = context.Get(unclean) ? "has a leader" : "is led by its preferred replica";
             if (response.ReplicaElectionResults.All(topic => topic.PartitionResult.Count == 0))
                 CommandContext.Errors.WriteLine($"Nothing to do: every partition {state}.");
             return Show(context, response);
         });
+    }
+
+    private static async Task PreviewAsync(CommandContext context, SortedSet<TopicPartition>? selected, bool isUnclean)
+    {
+        var places = (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
+        using var rows = context.List("No partition needs an election.", "topic", "partition", "result");
+        foreach (var (id, info) in places.Where(place => selected?.Contains(place.Id) != false))
+        {
+            var preferred = info.Replicas[0];
+            if (isUnclean && info.Leader == NodeId.None)
+                rows.Write(id.Topic, id.Partition, "would elect any replica that runs, and may lose records");
+            else if (!isUnclean && info.Leader.Value != preferred)
+                rows.Write(
+                    id.Topic,
+                    id.Partition,
+                    info.InSync.Contains(preferred) ? $"would elect broker {preferred}" : $"broker {preferred} is not in sync"
+                );
+        }
     }
 
     private static int Show(CommandContext context, ElectLeadersResponse response)
@@ -97,7 +121,7 @@ internal static class PartitionsElectCommand
                     partition.ErrorCode switch
                     {
                         ErrorCode.None => "elected",
-                        ErrorCode.ElectionNotNeeded => "led already",
+                        ErrorCode.ElectionNotNeeded => "needs no election",
                         _ => new Shown(partition.ErrorCode.Describe(partition.ErrorMessage), Tone: Tone.Bad),
                     }
                 );

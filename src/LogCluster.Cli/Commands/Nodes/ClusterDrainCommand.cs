@@ -59,7 +59,7 @@ internal static class ClusterDrainCommand
         var stayingCount = voters.Count(voter => !leaving.Contains(voter.ReplicaId));
         if (stayingCount < voters.Count && stayingCount <= voters.Count / 2)
             throw new LogctlException(
-                $"Only {stayingCount} of {voters.Count} controllers would remain, which is no majority. "
+                $"Only {stayingCount} of {voters.Count} controllers would remain, which is not a majority. "
                     + "Drain, stop and forget fewer nodes at a time."
             );
     }

@@ -50,7 +50,7 @@ internal static class ClusterFinalizeCommand
         foreach (var (broker, _, responds) in await admin.Nodes.DescribeBrokersAsync())
         {
             if (!responds)
-                throw new LogctlException($"Broker {broker.Id} does not respond, so nothing says what it supports.");
+                throw new LogctlException($"Broker {broker.Id} does not respond, so its feature levels are unknown. Start it first.");
             nodes.Add(await (await admin.Cluster.ConnectAsync(broker.Id)).DescribeFeaturesAsync());
         }
 

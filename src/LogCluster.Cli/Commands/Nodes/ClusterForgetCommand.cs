@@ -37,9 +37,11 @@ internal static class ClusterForgetCommand
             await context.Cluster.ControllerAsync();
             var named = (await context.Admin.Nodes.DescribeBrokersAsync()).Where(broker => stopped.Contains(broker.Info.Id.Value));
             var formerBrokers = await context.Admin.Nodes.FindFormerBrokersAsync(named, StopTimeMax);
-            foreach (var node in stopped.Except(formerBrokers))
+            foreach (var node in context.IsDryRun ? [] : stopped.Except(formerBrokers))
                 await UntilStoppedAsync(context.Admin, node);
             await CheckReplicasAsync(context.Admin, stopped);
+            if (context.OnlyPreviews($"forget these nodes once they have stopped: {string.Join(", ", stopped)}"))
+                return;
             using var rows = context.Rows("node", "action");
             foreach (var node in formerBrokers)
             {

@@ -31,8 +31,8 @@ internal static class QuorumDescribeCommand
         "highWatermark",
         "logEnd",
         "lag",
-        "lastFetchMs",
-        "lastCaughtUpMs",
+        "lastFetchMs|last fetch",
+        "lastCaughtUpMs|last caught up",
         "endpoints",
     ];
 
@@ -74,8 +74,8 @@ internal static class QuorumDescribeCommand
                 quorum.Partition.HighWatermark,
                 Known(replica.LogEndOffset),
                 quorum.LagOf(replica),
-                Known(replica.LastFetchTimestamp),
-                Known(replica.LastCaughtUpTimestamp),
+                TimeOf(replica.LastFetchTimestamp),
+                TimeOf(replica.LastCaughtUpTimestamp),
                 quorum.EndpointsOf(replica.ReplicaId)
             );
         }
@@ -103,6 +103,8 @@ internal static class QuorumDescribeCommand
             );
         }
     }
+
+    private static Shown? TimeOf(long timeMs) => timeMs < 0 ? null : new(timeMs, TimeText.ToIso(timeMs));
 
     private static long? Known(long value) => value < 0 ? null : value;
 }
@@ -138,6 +140,8 @@ internal static class QuorumAddCommand
                 VoterDirectoryId = QuorumDirectory.Parse(context.Get(directory)),
                 Listeners = [.. context.Get(endpoints).Select(ParseListener)],
             };
+            if (context.OnlyPreviews($"make controller {request.VoterId} a voter"))
+                return;
             var any = await context.Cluster.AnyAsync();
             using var response = await any.SendAsync(request);
             response.Body.ErrorCode.ThrowIfError($"Controller {request.VoterId}", response.Body.ErrorMessage);

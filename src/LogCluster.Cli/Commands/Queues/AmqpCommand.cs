@@ -17,7 +17,7 @@ internal static class AmqpCommand
             Listing(
                 common,
                 "queues",
-                "Lists the queues, with their messages and their rates a second.",
+                "Lists the queues, with their messages and their rates per second.",
                 (amqp, host) => amqp.QueuesAsync(host),
                 ["vhost", "queue", "state", "ready", "unacked", "consumers", "publishRate|in", "deliverRate|out", "ackRate|acks", "topic"],
                 row =>
@@ -37,7 +37,7 @@ internal static class AmqpCommand
             Listing(
                 common,
                 "exchanges",
-                "Lists the exchanges. For one that delays, logctl exchanges pending takes its topic.",
+                "Lists the exchanges. For the messages of a delayed one, pass its topic to logctl exchanges pending.",
                 (amqp, host) => amqp.ExchangesAsync(host),
                 ["vhost", "exchange", "type", "arguments", "topic"],
                 row => [row.Vhost, row.Name, row.Type, row.Arguments, row.Topic]
@@ -84,7 +84,7 @@ internal static class AmqpCommand
             WatchOption.RunAsync(context, watch, async () =>
             {
                 var found = await read(new(context.Cluster), context.Get(host));
-                using var rows = context.List($"No {name} of AMQP.", columns);
+                using var rows = context.List($"No AMQP {name}.", columns);
                 found.ForEach(row => rows.Write(cellsOf(row)));
             })
         );
@@ -94,7 +94,7 @@ internal static class AmqpCommand
     {
         var name = new Argument<string>("queue") { Description = "Name of the queue." };
         var host = Parameter.WithValue<string>("--vhost", "NAME", "Its virtual host.").ByDefault("/");
-        var count = CountOption.Create("The first N.", 10);
+        var count = CountOption.Create("Prints the first N messages.", 10);
         var print = new PrintOptions(RecordFormat.Table);
         var command = new LogctlCommand(
             "peek",

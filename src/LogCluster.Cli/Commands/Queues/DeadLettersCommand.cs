@@ -73,7 +73,7 @@ internal static class DeadLettersCommand
         var count = Parameter.WithValue<int>("--count", "N", "Stops after N records.", "-n").ByDefault(100);
         var command = new LogctlCommand(
             "show",
-            "Shows dead letters. It reads a record from its origin where the dead letter only points to it.",
+            "Shows dead letters. If one only points to its record, the command reads that from its origin.",
             "logctl deadletters show dlq.orders --reason rejected"
         )
         {
@@ -120,7 +120,7 @@ internal static class DeadLettersCommand
                         letter.Message is null || letter.Reason == letter.Message ? letter.Reason : $"{letter.Reason}: {letter.Message}",
                         RecordPrinter.Text(record.Key),
                         letter.IsPointer ? new Shown(null, "(no longer in its origin)", Tone.Warning) : RecordPrinter.Text(record.Value),
-                        letter.OwnHeaders.Select(header => $"{header.Key}={RecordPrinter.Text(header.Value)}").ToList()
+                        RecordPrinter.ShowHeaders(letter.OwnHeaders)
                     );
                 }
             }
@@ -170,7 +170,7 @@ internal static class DeadLettersCommand
             if (plan.Open.Count == 0)
                 return;
             if (context.Get(execute))
-                CommandContext.Errors.WriteLine($"Sent {await SendAsync(redrive, plan, context.Cancellation)} records.");
+                CommandContext.Errors.WriteLine($"Sent {Units.Count(await SendAsync(redrive, plan, context.Cancellation), "record")}.");
             ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }

@@ -41,7 +41,11 @@ internal static class ExchangesCommand
             DefaultValueFactory = _ => "fanout",
         }.AcceptOnlyFromAmong("direct", "fanout", "topic", "headers");
         var bindings = Parameter.WithValue<string[]>("--bind", "BINDING", $"{BindingHelp}; repeatable.");
-        var partitions = Parameter.WithValue<int?>("--partitions", "N", "The number cannot change later. Default: that of the cluster.");
+        var partitions = Parameter.WithValue<int?>(
+            "--partitions",
+            "N",
+            "Number of partitions, which cannot change later. Default: that of the cluster."
+        );
         var config = NamedValues.Option("--config", "Another setting, such as exchange.deduplication.window.ms=10m; repeatable.");
         return new LogctlCommand(
             "create",
@@ -69,7 +73,8 @@ internal static class ExchangesCommand
                 context.Get(type)!,
                 bound,
                 context.Get(partitions),
-                NamedValues.ParseSettings("--config", context.Get(config))
+                NamedValues.ParseSettings("--config", context.Get(config)),
+                context.IsDryRun
             );
             using var rows = context.Rows("exchange", "type", "bindings");
             rows.Write(exchange, settings[ExchangeClient.TypeKey], settings[ExchangeClient.BindingsKey]);
@@ -133,22 +138,24 @@ internal static class ExchangesCommand
         var bindings = new Argument<string[]>("binding") { Description = $"{BindingHelp}.", Arity = ArgumentArity.OneOrMore };
         return new LogctlCommand(
             verb,
-            $"{(adds ? "Adds" : "Removes")} bindings. The change also counts for delayed messages.",
+            $"{(adds ? "Adds" : "Removes")} bindings. The change also applies to delayed messages.",
             $"logctl exchanges {verb} events 'audit:#'"
         )
         {
             name,
             bindings,
-        }.WithChange(common, context =>
-            new ExchangeClient(context.Admin).ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds)
-        );
+        }.WithChange(common, async context =>
+        {
+            await new ExchangeClient(context.Admin).ChangeBindingsAsync(context.Get(name), context.Get(bindings), adds, context.IsDryRun);
+            context.OnlyPreviews($"{verb} {string.Join(", ", context.Get(bindings))}");
+        });
     }
 
     private static LogctlCommand Pending(CommonOptions common)
     {
         var name = NameArgument();
         var id = Parameter.WithValue<string?>("--id", "ID", "Only the messages with this id.");
-        var count = Parameter.WithValue<int>("--count", "N", "The first N.", "-n").ByDefault(100);
+        var count = Parameter.WithValue<int>("--count", "N", "Lists the first N messages.", "-n").ByDefault(100);
         return new LogctlCommand(
             "pending",
             "Lists the messages that an exchange has not delivered yet, the next one first.",

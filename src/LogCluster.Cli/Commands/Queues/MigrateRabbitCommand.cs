@@ -45,7 +45,7 @@ internal static class MigrateRabbitCommand
                     SafeText.Escape($"{(remark.IsObstacle ? "Not served" : "Note")}: {remark.Subject}: {remark.Text}")
                 );
             if (plan.Remarks.Exists(remark => remark.IsObstacle) && !context.Get(skips))
-                throw new AdminException("Nothing was changed. Use --skip-unserved to move all else.");
+                throw new AdminException("Nothing was changed. Use --skip-unserved to move everything else.");
             if (!context.Get(execute))
             {
                 using (var rows = context.List("No queues.", "vhost", "queue", "messages", "consumers"))
@@ -131,7 +131,9 @@ internal static class MigrateRabbitCommand
                 address,
                 context.Get(Api) is { } api ? Parse(api, Api, "http") : null,
                 Environment.GetEnvironmentVariable(VariableOf(name)),
-                context.Timeout
+                context.Timeout,
+                $"Check the user in {Address.Name}, its rights, and its password, which {VariableOf(name)} overrides.",
+                Api.Name
             );
         }
 

@@ -66,7 +66,8 @@ internal static class AclsCommand
         }.WithChange(common, async context =>
         {
             var acls = words.Read(context);
-            await context.Admin.Acls.AddAsync(acls);
+            if (!context.IsDryRun)
+                await context.Admin.Acls.AddAsync(acls);
             Show(context, acls);
         });
     }
@@ -76,7 +77,7 @@ internal static class AclsCommand
         var words = new AclArguments();
         return new LogctlCommand(
             "delete",
-            "Deletes the ACLs that add makes from the same words.",
+            "Deletes ACLs. It takes the same arguments as acls add.",
             "logctl acls delete alice write 'topic/shop.*'"
         )
         {
@@ -85,7 +86,14 @@ internal static class AclsCommand
             words.Target,
             words.Host,
             words.Deny,
-        }.WithChange(common, context => context.Admin.Acls.DeleteExactlyAsync(words.Read(context), deleted => Show(context, deleted)));
+        }.WithChange(common, async context =>
+        {
+            var acls = words.Read(context);
+            if (context.IsDryRun)
+                Show(context, acls.Intersect(await context.Admin.Acls.ListAsync(new(Principal: acls[0].Principal))));
+            else
+                await context.Admin.Acls.DeleteExactlyAsync(acls, deleted => Show(context, deleted));
+        });
     }
 
     private static LogctlCommand Check(CommonOptions common)
@@ -124,7 +132,7 @@ internal static class AclsCommand
 
     private static void Show(CommandContext context, IEnumerable<Acl> acls)
     {
-        using var rows = context.List("There are no such ACLs.", "user", "permission", "operation", "resource", "pattern", "host");
+        using var rows = context.List("No such ACLs.", "user", "permission", "operation", "resource", "pattern", "host");
         foreach (var acl in acls.OrderBy(acl => $"{acl.Principal} {acl.Resources} {acl}", StringComparer.Ordinal))
             rows.Write(
                 acl.Principal,
@@ -185,7 +193,9 @@ internal sealed class AclArguments
         if (typed == "cluster")
             return (Resource.Cluster, PatternType.Literal);
         if (typed.Split('/', 2) is not [var word, { Length: > 0 } name])
-            throw new WrongCommandLineException($"{typed} is no resource: write topic/NAME, group/NAME, transactional-id/NAME or cluster.");
+            throw new WrongCommandLineException(
+                $"{typed} is not a resource: use topic/NAME, group/NAME, transactional-id/NAME or cluster."
+            );
         var type = Parse<ResourceType>(word, "type of resource");
         if (type == ResourceType.Topic && name[..^1].Contains('*', StringComparison.Ordinal))
             throw new WrongCommandLineException($"{typed} matches no topic: a * can only end the name.");
@@ -204,5 +214,5 @@ internal sealed class AclArguments
         where T : struct, Enum =>
         Enum.TryParse<T>(string.Concat(word.Where(char.IsLetter)), ignoreCase: true, out var value) && ValuesOf<T>().Contains(value)
             ? value
-            : throw new WrongCommandLineException($"{word} is no {kind}. There are: {WordsOf<T>()}.");
+            : throw new WrongCommandLineException($"{word} is not a known {kind}. Use one of: {WordsOf<T>()}.");
 }

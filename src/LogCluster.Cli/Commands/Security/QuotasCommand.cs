@@ -35,7 +35,7 @@ internal static class QuotasCommand
         };
         var command = new LogctlCommand(
             "set",
-            "Sets quotas, which count on each broker separately. The rate none removes one.",
+            "Sets quotas, which apply to each broker separately. To remove one, set it to none.",
             "logctl quotas set user/shop --produce 10MB --consume none",
             "logctl quotas set 'ip/*' --connections 50"
         )
@@ -48,10 +48,11 @@ internal static class QuotasCommand
             var (entity, changes) = (ParseEntity(context.Get(parts)), rates.Read(context));
             if (changes.Count == 0)
                 throw new WrongCommandLineException("Name a rate, such as --produce 10MB.");
-            await context.Admin.Quotas.ChangeAsync(entity, changes);
+            if (!context.IsDryRun)
+                await context.Admin.Quotas.ChangeAsync(entity, changes);
             using var rows = context.Rows("entity", "quota", "rate");
             foreach (var (key, rate) in changes)
-                rows.Write($"{entity}", key, rate);
+                rows.Write($"{entity}", key, Show(key, rate));
         });
     }
 
@@ -65,11 +66,19 @@ internal static class QuotasCommand
             : throw new WrongCommandLineException($"{string.Join(' ', words)}: write user/NAME, client-id/NAME, both, or ip/ADDRESS.");
     }
 
+    private static Shown Show(string key, double? rate) =>
+        new(
+            rate,
+            rate is null ? "none"
+                : key is QuotaKeys.Produce or QuotaKeys.Consume ? $"{Units.Size((long)rate)}/s"
+                : null
+        );
+
     private static void Show(CommandContext context, IEnumerable<Quota> quotas)
     {
-        using var rows = context.List("There are no quotas.", "entity", "quota", "rate");
+        using var rows = context.List("No quotas.", "entity", "quota", "rate");
         foreach (var (entity, key, rate) in quotas)
-            rows.Write($"{entity}", key, rate);
+            rows.Write($"{entity}", key, Show(key, rate));
     }
 }
 

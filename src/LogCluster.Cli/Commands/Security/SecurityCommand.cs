@@ -35,6 +35,8 @@ internal static class SecurityCommand
             var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port));
             if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
                 throw new LogctlException($"{root} is not empty, and this command overwrites nothing. Name a new directory.");
+            if (context.OnlyPreviews($"write the certificates and configuration of a new cluster to {root}"))
+                return Task.CompletedTask;
             using (var rows = context.Rows("file", "purpose"))
             {
                 foreach (var file in cluster.MakeFiles())
@@ -61,7 +63,7 @@ internal static class SecurityCommand
     {
         var hosts = Array.ConvertAll(text.Split(','), host => host.Trim(' ', '[', ']'));
         if (Array.Find(hosts, host => Uri.CheckHostName(host) == UriHostNameType.Unknown) is { } wrong)
-            throw new WrongCommandLineException($"--hosts: '{wrong}' is no name or address of a host.");
+            throw new WrongCommandLineException($"--hosts: '{wrong}' is not the name or address of a host.");
         return hosts.Distinct(StringComparer.OrdinalIgnoreCase).Count() == hosts.Length
             ? hosts
             : throw new WrongCommandLineException("--hosts names a host twice. On one machine use 127.0.0.1,127.0.0.2,127.0.0.3.");

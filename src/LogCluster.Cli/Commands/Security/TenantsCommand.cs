@@ -28,7 +28,7 @@ internal static class TenantsCommand
         {
             var quotas = (await context.Admin.Quotas.ListAsync()).ToLookup(quota => quota.Entity, quota => $"{quota.Key}={quota.Rate}");
             var tenants = await ListAsync(context.Admin);
-            using var rows = context.List("There are no tenants.", "tenant", "prefix", "quotas");
+            using var rows = context.List("No tenants.", "tenant", "prefix", "quotas");
             foreach (var tenant in tenants)
                 rows.Write(tenant, PrefixOf(tenant), quotas[new(tenant)].ToList());
         });
@@ -61,6 +61,8 @@ internal static class TenantsCommand
             var plan = await creation.PlanAsync(UserAction.Create);
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
+            if (context.OnlyPreviews($"create user {tenant}, and give it all names with the prefix \"{PrefixOf(tenant)}\""))
+                return;
             var password = source.Read(context);
             // The password comes last: the tenant never logs in without limits, and the command can be repeated after a failure.
             await context.Admin.Acls.AddAsync(AclsOf(tenant));

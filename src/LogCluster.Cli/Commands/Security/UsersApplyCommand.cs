@@ -42,7 +42,7 @@ internal static class UsersApplyCommand
                     user.Name,
                     await WaitOption.RetryAsync(
                         delay,
-                        () => ApplyAsync(context.Admin, user),
+                        () => ApplyAsync(context.Admin, user, context.IsDryRun),
                         fault =>
                             fault.Fault == AdminFault.NoController || fault.Error is ErrorCode.NotController or ErrorCode.RequestTimedOut
                     )
@@ -50,21 +50,25 @@ internal static class UsersApplyCommand
         });
     }
 
-    private static async Task<List<string>> ApplyAsync(AdminClient admin, WantedUser user)
+    private static async Task<List<string>> ApplyAsync(AdminClient admin, WantedUser user, bool isDryRun)
     {
-        var changes = await ApplyAclsAsync(admin, user);
+        var changes = await ApplyAclsAsync(admin, user, isDryRun);
         if (user.Password is null)
             return changes;
+        if (isDryRun)
+            return ["would set the password", .. changes];
         await admin.Users.SetPasswordAsync(user.Name, user.Password);
         return ["password set", .. changes];
     }
 
-    private static async Task<List<string>> ApplyAclsAsync(AdminClient admin, WantedUser user)
+    private static async Task<List<string>> ApplyAclsAsync(AdminClient admin, WantedUser user, bool isDryRun)
     {
         try
         {
             var present = await admin.Acls.ListAsync(new AclFilter(Principal: $"{Principal.User(user.Name)}"));
             var (missing, surplus) = (user.Acls.Except(present).ToList(), present.Except(user.Acls).ToList());
+            if (isDryRun)
+                return [.. missing.Select(acl => $"would add {acl}"), .. surplus.Select(acl => $"would delete {acl}")];
             // In this order, so that a client is never denied what both lists allow.
             if (missing.Count > 0)
                 await admin.Acls.AddAsync(missing);
@@ -128,7 +132,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
             pattern = PatternType.Prefixed;
         var host = field("host")?.GetString() ?? Acl.Wildcard;
         if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
-            throw new FormatException($"the host {host} is no numeric address.");
+            throw new FormatException($"the host {host} is not a numeric address.");
         var permission = field("deny")?.GetBoolean() == true ? PermissionType.Deny : PermissionType.Allow;
         return from word in operations.EnumerateArray()
             let operation = AclArguments.Parse<AclOperation>(word.ToString(), "operation")

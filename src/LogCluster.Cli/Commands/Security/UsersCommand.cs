@@ -21,7 +21,7 @@ internal static class UsersCommand
         new LogctlCommand("list", "Lists the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
         {
             var users = await context.Admin.Users.ListAsync();
-            using var rows = context.List("There are no users. To create one: logctl users create NAME", "user", "mechanisms");
+            using var rows = context.List("No users. To create one: logctl users create NAME", "user", "mechanisms");
             foreach (var user in users)
                 rows.Write(user.Key, user.Select(mechanism => mechanism.Name).ToList());
         });
@@ -39,6 +39,8 @@ internal static class UsersCommand
             var user = context.Get(name);
             var change = new UserChange(context.Admin, user);
             var plan = await change.PlanAsync(isNew ? UserAction.Create : UserAction.ChangePassword);
+            if (context.OnlyPreviews($"{(isNew ? "create" : "change the password of")} user {user}"))
+                return;
             var password = source.Read(context);
             await change.ApplyAsync(plan, password);
             using var rows = context.Rows("user", "action", "password");
@@ -51,7 +53,7 @@ internal static class UsersCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Deletes the password of a user. Its ACLs, quotas, tokens and open connections stay.",
+            "Deletes the password of a user. LogCluster also closes its connections. Its ACLs, quotas and tokens stay.",
             "logctl users delete alice --execute"
         )
         {

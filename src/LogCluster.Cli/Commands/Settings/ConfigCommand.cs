@@ -131,13 +131,13 @@ internal static class ConfigAlterCommand
     {
         var resource = ResourceArgument.Create();
         var changes = new ConfigChangeOptions();
-        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+
         return new LogctlCommand(
             "alter",
             "Changes single keys and keeps the others.",
             "logctl config alter topic/orders --set retention.ms=1d --unset segment.ms",
             "logctl config alter broker --set log.retention.ms=7d",
-            "logctl config alter topic/orders --append cleanup.policy=compact --validate-only"
+            "logctl config alter topic/orders --append cleanup.policy=compact --dry-run"
         )
         {
             resource,
@@ -145,14 +145,13 @@ internal static class ConfigAlterCommand
             changes.Unset,
             changes.Append,
             changes.Subtract,
-            validate,
         }.WithChange(common, async context =>
         {
             var name = ResourceArgument.Parse(context.Get(resource));
             var wanted = changes.Read(context);
             if (wanted.Count == 0)
                 throw new WrongCommandLineException("Specify a change: --set, --unset, --append or --subtract.");
-            await ConfigChangeOptions.ApplyAsync(context, name, wanted, context.Get(validate));
+            await ConfigChangeOptions.ApplyAsync(context, name, wanted);
         });
     }
 }

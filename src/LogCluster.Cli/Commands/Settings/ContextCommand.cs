@@ -27,14 +27,15 @@ internal static class ContextCommand
                     rows.Write(known, bootstrap, new Shown(known == file.Current, Tone: known == file.Current ? Tone.Good : Tone.Plain));
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithAction(
+            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithChange(
                 common,
                 context =>
                 {
                     var file = ContextFile.Read(common.ContextPath(context));
                     file.AddressesOf(context.Get(name));
                     file.Current = context.Get(name);
-                    file.Write();
+                    if (!context.OnlyPreviews($"use context {file.Current}"))
+                        file.Write();
                     return Task.CompletedTask;
                 }
             ),
@@ -46,7 +47,7 @@ internal static class ContextCommand
             {
                 name,
                 addresses,
-            }.WithAction(common, context =>
+            }.WithChange(common, context =>
             {
                 if (context.Get(name).AsSpan().IndexOfAny("/=# ") >= 0)
                     throw new WrongCommandLineException(
@@ -59,13 +60,14 @@ internal static class ContextCommand
                 if (context.Get(common.ClientFile) is { Length: > 0 } clientFile)
                     file.ClientFiles[context.Get(name)] = Path.GetFullPath(clientFile);
                 file.Current ??= context.Get(name);
-                file.Write();
+                if (!context.OnlyPreviews($"set context {context.Get(name)} in {file.FilePath}"))
+                    file.Write();
                 return Task.CompletedTask;
             }),
             new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local")
             {
                 name,
-            }.WithAction(common, context =>
+            }.WithChange(common, context =>
             {
                 var file = ContextFile.Read(common.ContextPath(context));
                 file.AddressesOf(context.Get(name));
@@ -73,7 +75,8 @@ internal static class ContextCommand
                 file.ClientFiles.Remove(context.Get(name));
                 if (file.Current == context.Get(name))
                     file.Current = null;
-                file.Write();
+                if (!context.OnlyPreviews($"delete context {context.Get(name)} from {file.FilePath}"))
+                    file.Write();
                 return Task.CompletedTask;
             }),
         };

@@ -41,22 +41,26 @@ internal static class TopicsApplyCommand
             {
                 var (action, changes) = await WaitOption.RetryAsync(
                     delay,
-                    () => ApplyAsync(context.Admin, topic),
+                    () => ApplyAsync(context.Admin, topic, context.IsDryRun),
                     fault => fault is AdminException { Error: ErrorCode.InvalidReplicationFactor }
                 );
-                rows.Write(topic.IsGroup ? $"group/{topic.Name}" : topic.Name, action, changes);
+                rows.Write(
+                    topic.IsGroup ? $"group/{topic.Name}" : topic.Name,
+                    context.IsDryRun && action != "unchanged" ? $"would be {action}" : action,
+                    changes
+                );
             }
         });
     }
 
-    private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic)
+    private static async Task<(string Action, List<string> Changes)> ApplyAsync(AdminClient admin, WantedTopic topic, bool isDryRun)
     {
         if (topic.IsGroup)
-            return OutcomeOf(await ConfigureAsync(admin, ResourceName.Group(topic.Name), topic.Config));
+            return OutcomeOf(await ConfigureAsync(admin, ResourceName.Group(topic.Name), topic.Config, isDryRun));
         if ((await admin.Cluster.DescribeAsync([topic.Name])).Topics.TryGetValue(topic.Name, out var found))
-            return OutcomeOf(await ChangeAsync(admin, topic, found));
+            return OutcomeOf(await ChangeAsync(admin, topic, found, isDryRun));
 
-        await admin.Topics.CreateAsync(topic.Name, topic.Partitions, topic.Replicas, topic.Config);
+        await admin.Topics.CreateAsync(topic.Name, topic.Partitions, topic.Replicas, topic.Config, isDryRun);
         return ("created", []);
 
         static (string, List<string>) OutcomeOf(List<string> changes) => (changes.Count > 0 ? "changed" : "unchanged", changes);
@@ -70,7 +74,7 @@ internal static class TopicsApplyCommand
     }
 
     /// <summary>Returns what changed. Throws before any change if the topic cannot become as it is wanted.</summary>
-    private static async Task<List<string>> ChangeAsync(AdminClient admin, WantedTopic topic, TopicInfo found)
+    private static async Task<List<string>> ChangeAsync(AdminClient admin, WantedTopic topic, TopicInfo found, bool isDryRun)
     {
         var replicas = await CountReplicasAsync(admin, topic, found);
         if (topic.Partitions < found.Partitions.Count)
@@ -79,24 +83,25 @@ internal static class TopicsApplyCommand
             );
         if (topic.Replicas is { } factor && factor != replicas)
             throw new LogctlException(
-                $"Topic {topic.Name} has {replicas} replicas of each partition, and the file wants {factor}. See: "
+                $"Topic {topic.Name} has {Units.Count(replicas, "replica")} of each partition, and the file wants {factor}. See: "
                     + "logctl partitions move --help"
             );
         var changes = new List<string>();
 
         if (topic.Partitions is { } count && count > found.Partitions.Count)
         {
-            await admin.Topics.AddPartitionsAsync(topic.Name, count, assignment: null, validateOnly: false);
+            await admin.Topics.AddPartitionsAsync(topic.Name, count, assignment: null, isDryRun);
             changes.Add($"partitions={count}");
         }
 
-        return [.. changes, .. await ConfigureAsync(admin, ResourceName.Topic(topic.Name), topic.Config)];
+        return [.. changes, .. await ConfigureAsync(admin, ResourceName.Topic(topic.Name), topic.Config, isDryRun)];
     }
 
     private static async Task<List<string>> ConfigureAsync(
         AdminClient admin,
         ResourceName resource,
-        SortedDictionary<string, string> wanted
+        SortedDictionary<string, string> wanted,
+        bool isDryRun
     )
     {
         var settings = new List<ConfigChange>();
@@ -107,7 +112,7 @@ internal static class TopicsApplyCommand
         }
 
         if (settings.Count > 0)
-            await admin.Configs.ApplyAsync(resource, settings, validateOnly: false);
+            await admin.Configs.ApplyAsync(resource, settings, isDryRun);
         return settings.ConvertAll(setting => $"{setting.Name}={setting.Value}");
     }
 }

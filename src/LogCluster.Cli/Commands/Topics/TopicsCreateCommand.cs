@@ -13,18 +13,18 @@ internal static class TopicsCreateCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
-        var partitions = Parameter.WithValue<int?>("--partitions", "N", "Number of partitions. Default: that of the cluster.", "-p");
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "Number of partitions. Default: that of the cluster.");
         var replicas = Parameter.WithValue<short?>("--replicas", "N", "Replicas of each partition. Default: that of the cluster.", "-r");
         var configs = NamedValues.Option("--config", "A configuration value of the topic; repeatable.");
         var assignment = AssignmentOption.Option();
-        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+
         var ifAbsent = new Option<bool>("--if-absent") { Description = "Accepts topics that already exist." };
         return new LogctlCommand(
             "create",
             "Creates topics.",
             "logctl topics create orders --partitions 12 --replicas 3",
             "logctl topics create audit --config retention.ms=-1 --config cleanup.policy=compact",
-            "logctl topics create pinned --assignment 1:2,2:1 --validate-only"
+            "logctl topics create pinned --assignment 1:2,2:1 --dry-run"
         )
         {
             names,
@@ -32,7 +32,6 @@ internal static class TopicsCreateCommand
             replicas,
             configs,
             assignment,
-            validate,
             ifAbsent,
         }.WithChange(common, async context =>
         {
@@ -47,10 +46,12 @@ internal static class TopicsCreateCommand
                 NamedValues.ParseSettings("--config", context.Get(configs)),
                 assigned
             );
-            var outcomes = await context.Admin.Topics.CreateAsync(context.Get(names), layout, context.Get(validate));
+            var outcomes = await context.Admin.Topics.CreateAsync(context.Get(names), layout, context.IsDryRun);
             outcomes.RemoveAll(topic => topic.Error == ErrorCode.TopicAlreadyExists && context.Get(ifAbsent));
             using var rows = context.Rows("topic", "partitions", "replicas", "id");
-            return TopicsCommand.Show(outcomes, topic => rows.Write(topic.Name, topic.Partitions, topic.Replicas, $"{topic.Id}"));
+            return TopicsCommand.Show(outcomes, topic =>
+                rows.Write(topic.Name, topic.Partitions, topic.Replicas, context.IsDryRun ? null : $"{topic.Id}")
+            );
         });
     }
 }
@@ -61,10 +62,10 @@ internal static class TopicsAlterCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var typed = new Argument<string>("topic") { Description = "Name of the topic, or a regular expression." };
-        var partitions = Parameter.WithValue<int?>("--partitions", "N", "The new number of partitions.", "-p");
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "The new number of partitions.");
         var assignment = AssignmentOption.Option();
         var changes = new ConfigChangeOptions();
-        var validate = new Option<bool>("--validate-only") { Description = "Only checks the request." };
+
         var ifExists = IfExistsOption.Create();
         var command = new LogctlCommand(
             "alter",
@@ -80,7 +81,6 @@ internal static class TopicsAlterCommand
             changes.Unset,
             changes.Append,
             changes.Subtract,
-            validate,
             ifExists,
         };
         command.Hint = "To change the replicas of a topic: logctl partitions move --help";
@@ -104,11 +104,12 @@ internal static class TopicsAlterCommand
                 if (context.Get(partitions) is { } count)
                 {
                     var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
-                    await context.Admin.Topics.AddPartitionsAsync(name, count, assigned, context.Get(validate));
+                    await context.Admin.Topics.AddPartitionsAsync(name, count, assigned, context.IsDryRun);
+                    context.OnlyPreviews($"give topic {name} {Units.Count(count, "partition")}");
                 }
 
                 if (configs.Count > 0)
-                    await ConfigChangeOptions.ApplyAsync(context, ResourceName.Topic(name), configs, context.Get(validate));
+                    await ConfigChangeOptions.ApplyAsync(context, ResourceName.Topic(name), configs);
             }
         });
     }

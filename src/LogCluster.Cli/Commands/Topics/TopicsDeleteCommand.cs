@@ -15,10 +15,7 @@ internal static class TopicsDeleteCommand
             Description = "Names of the topics, or a regular expression.",
             Arity = ArgumentArity.OneOrMore,
         };
-        var execute = new Option<bool>("--execute")
-        {
-            Description = "Deletes the topics. Without it the command only shows what would be deleted.",
-        };
+        var execute = ExecuteOption.Create();
         var ifExists = IfExistsOption.Create();
         return new LogctlCommand(
             "delete",
@@ -55,8 +52,7 @@ internal static class TopicsDeleteCommand
                     rows.Write(extent.Topic.Name, extent.Partitions.Count, extent.Records, "would be deleted");
             }
 
-            context.Warn(plan.Warnings);
-            CommandContext.Errors.WriteLine("Nothing was deleted. Use --execute to delete the topics.");
+            ExecuteOption.Remind(context, execute, plan.Warnings);
             return ExitCode.Done;
         });
     }

@@ -19,6 +19,7 @@ internal static class KafkaOptions
         ("--brokers", "--bootstrap"),
         ("--replication-factor", "--replicas"),
         ("--replica-assignment", "--assignment"),
+        ("--validate-only", "--dry-run"),
         ("--if-not-exists", "--if-absent"),
         ("--under-replicated-partitions", "--under-replicated"),
         ("--unavailable-partitions", "--unavailable"),
@@ -61,7 +62,7 @@ internal static class KafkaOptions
     /// <summary>Options that ask for what logctl does anyway, in commands that have the second option.</summary>
     private static readonly (string Theirs, string In, bool HasValue)[] Needless =
     [
-        ("--dry-run", "--execute", false),
+        ("--execute", "--dry-run", false),
         ("--exclude-internal", "--internal", false),
         ("--exclude-internal", "--under-replicated", false),
         ("--offsets", "--members", false),

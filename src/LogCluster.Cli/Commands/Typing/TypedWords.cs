@@ -75,9 +75,7 @@ internal static class TypedWords
     /// <summary>Adds <c>--execute</c> for an action that Kafka's scripts carry out at once, but not if only a plan is wanted.</summary>
     private static void AddExecute(IReadOnlyList<string> words, List<string> rest)
     {
-        var isPlan = words.Contains("--dry-run", StringComparer.Ordinal);
-        if (isPlan && rest.Contains("--execute"))
-            throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
+        var isPlan = rest.Contains("--dry-run");
         if (!isPlan && words.Any(word => KafkaOptions.ExecutesAtOnce(word.Split('=')[0])) && !rest.Contains("--execute"))
             rest.Add("--execute");
     }
