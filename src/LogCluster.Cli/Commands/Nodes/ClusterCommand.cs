@@ -13,13 +13,14 @@ internal static class ClusterCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "cluster",
-            "Describes the cluster and its disks, prepares nodes to leave, and ends an upgrade.",
+            "Describes and checks the cluster and its disks, prepares nodes to leave, and ends an upgrade.",
             "logctl cluster describe",
             "logctl cluster logdirs",
             "logctl cluster drain 4 --execute"
         )
         {
             ClusterDescribeCommand.Create(common),
+            ClusterCheckCommand.Create(common),
             ClusterLogdirsCommand.Create(common),
             ClusterDrainCommand.Create(common),
             ClusterForgetCommand.Create(common),

@@ -1,0 +1,96 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>The facts that <see cref="ProductionChecklist"/> judges. Only brokers that are in service count. Immutable.</summary>
+public sealed record ClusterFacts(
+    IReadOnlyList<string> UnhealthyAreas,
+    int VoterCount,
+    IReadOnlyList<BrokerFacts> Brokers,
+    IReadOnlyList<TopicFacts> Topics,
+    IReadOnlyList<LogDirectoryInfo> Directories
+)
+{
+    internal const string UncleanKey = "unclean.leader.election.enable";
+
+    /// <summary>Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws <see cref="AdminException"/>.</summary>
+    public static async Task<ClusterFacts> ReadAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        var brokers = new List<BrokerFacts>();
+        foreach (
+            var (info, _, _) in (await admin.Nodes.DescribeBrokersAsync()).Where(broker => broker is { Responds: true, IsFenced: false })
+        )
+        {
+            var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.ConnectAsync(info.Id), ResourceName.Broker(info.Id));
+            brokers.Add(new(info, configs.ToDictionary(config => config.Name, config => config.Value, StringComparer.Ordinal)));
+        }
+
+        // Full disks have a point of their own.
+        var health = await HealthReport.RunAsync(admin, diskPercentMax: 100, cancellation);
+        return new(
+            [.. health.Where(check => !check.IsHealthy).Select(check => check.Area)],
+            (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters.Count ?? 0,
+            brokers,
+            await ReadTopicsAsync(admin),
+            await admin.Directories.DescribeAsync()
+        );
+    }
+
+    private static async Task<List<TopicFacts>> ReadTopicsAsync(AdminClient admin)
+    {
+        var topics = (await admin.Cluster.DescribeAsync(null)).Topics;
+        var minima = await admin.Configs.MinInSyncAsync(topics.Keys);
+        var unclean = (await admin.Configs.ReadTopicsAsync(topics.Keys, UncleanKey))
+            .Where(config => bool.Parse(config.Value))
+            .Select(config => config.Topic)
+            .ToHashSet(StringComparer.Ordinal);
+        return
+        [
+            .. topics.Values.Select(topic => new TopicFacts(
+                topic.Name,
+                topic.Partitions.Min(partition => partition.Replicas.Count),
+                minima.GetValueOrDefault(topic.Name, 1),
+                unclean.Contains(topic.Name)
+            )),
+        ];
+    }
+}
+
+/// <summary>How a topic is replicated. The count is that of its partition with the fewest replicas.</summary>
+public sealed record TopicFacts(string Name, int ReplicaCount, int MinInSync, bool AllowsUncleanElection);
+
+/// <summary>A broker with the settings that it describes.</summary>
+public sealed record BrokerFacts(BrokerInfo Info, IReadOnlyDictionary<string, string?> Settings)
+{
+    private const string HttpKey = "logcluster.http.listener";
+
+    /// <summary>Empty for a key without a value.</summary>
+    internal string this[string key] => Settings.GetValueOrDefault(key) ?? "";
+
+    /// <summary>The names of its own listeners, and of those on which it reaches the controllers.</summary>
+    internal IEnumerable<string> Listeners =>
+        EntriesOf("listeners").Concat(EntriesOf("controller.listener.names")).Select(entry => entry[0]);
+
+    /// <summary>A broker of Apache Kafka has neither key, and always has JMX.</summary>
+    internal bool HasMetrics => !Settings.ContainsKey(HttpKey) || this[HttpKey].Length > 0 || this["logcluster.otlp.endpoint"].Length > 0;
+
+    internal bool IsOn(string key) => bool.TryParse(this[key], out var isOn) && isOn;
+
+    internal string ProtocolOf(string listener) =>
+        EntriesOf("listener.security.protocol.map").FirstOrDefault(entry => entry[0] == listener)?[^1] ?? listener;
+
+    /// <summary>A broker may not describe the keys of single listeners, so false means only that nothing confirms it.</summary>
+    internal bool RequiresCertificate(string listener) =>
+        (Settings.GetValueOrDefault($"listener.name.{listener.ToLowerInvariant()}.ssl.client.auth") ?? this["ssl.client.auth"]).Equals(
+            "required",
+            StringComparison.OrdinalIgnoreCase
+        );
+
+    private IEnumerable<string[]> EntriesOf(string key) =>
+        this[key]
+            .ToUpperInvariant()
+            .Split(',', StringSplitOptions.RemoveEmptyEntries)
+            .Select(entry => entry.Split(':', StringSplitOptions.TrimEntries));
+}

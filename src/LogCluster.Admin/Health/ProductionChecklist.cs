@@ -1,0 +1,102 @@
+using System.Globalization;
+using System.Net;
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Judges whether a cluster is set up to survive failures and to keep strangers out. Pure.</summary>
+public static class ProductionChecklist
+{
+    /// <summary>A fuller disk has no room for the partitions of a lost broker.</summary>
+    public const double DiskPercentMax = 80;
+
+    /// <summary>With three copies, a majority is left while one node is down.</summary>
+    private const int CopiesMin = 3;
+
+    private const int InSyncMin = 2;
+
+    private static readonly string[] TemporaryFolders = ["/tmp/", "/var/tmp/", "/dev/shm/", "/run/"];
+
+    private static readonly (string Key, int Min)[] Defaults =
+    [
+        ("default.replication.factor", CopiesMin),
+        ("min.insync.replicas", InSyncMin),
+        ("offsets.topic.replication.factor", CopiesMin),
+        ("transaction.state.log.replication.factor", CopiesMin),
+        ("share.coordinator.state.topic.replication.factor", CopiesMin),
+    ];
+
+    /// <summary>Whether a good cluster may have reasons to fail this point.</summary>
+    public static bool IsAdvice(this ChecklistPoint point) =>
+        point is ChecklistPoint.Racks or ChecklistPoint.AutoCreate or ChecklistPoint.MutualTls;
+
+    /// <summary>Names the things that fail a point, or their count if there are too few. Empty if the cluster passes.</summary>
+    public static List<string> FaultsOf(ChecklistPoint point, ClusterFacts cluster)
+    {
+        var faults = point switch
+        {
+            ChecklistPoint.Health => cluster.UnhealthyAreas,
+            ChecklistPoint.Controllers => cluster.VoterCount < CopiesMin ? [$"{cluster.VoterCount}"] : [],
+            ChecklistPoint.Brokers => cluster.Brokers.Count < CopiesMin ? [$"{cluster.Brokers.Count}"] : [],
+            ChecklistPoint.Addresses => Brokers(broker => IsLoopback(broker.Info.Address.Host)),
+            ChecklistPoint.Racks => Brokers(broker => string.IsNullOrEmpty(broker.Info.Rack)),
+            ChecklistPoint.Defaults => cluster.Brokers.SelectMany(LowDefaultsOf),
+            ChecklistPoint.Replicas => Topics(topic => topic.ReplicaCount < CopiesMin),
+            ChecklistPoint.MinIsr => Topics(topic => topic.MinInSync < InSyncMin || topic.MinInSync >= topic.ReplicaCount),
+            ChecklistPoint.Elections => Topics(topic => topic.AllowsUncleanElection)
+                .Concat(Brokers(broker => broker.IsOn(ClusterFacts.UncleanKey))),
+            ChecklistPoint.AutoCreate => Brokers(broker => broker.IsOn("auto.create.topics.enable")),
+            ChecklistPoint.Directories => Disks(disk =>
+                TemporaryFolders.Any(folder => $"{disk.Path}/".StartsWith(folder, StringComparison.Ordinal))
+            ),
+            ChecklistPoint.Disks => Disks(disk => disk.UsedPercent > DiskPercentMax),
+            ChecklistPoint.Tls => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL")),
+            ChecklistPoint.Logins => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL" or "SASL_PLAINTEXT")),
+            ChecklistPoint.MutualTls => Listeners((broker, name) => broker.ProtocolOf(name) == "SSL" && !broker.RequiresCertificate(name)),
+            ChecklistPoint.Acls => Brokers(broker =>
+                broker["authorizer.class.name"] is "" || broker.IsOn("allow.everyone.if.no.acl.found")
+            ),
+            ChecklistPoint.Metrics => Brokers(broker => !broker.HasMetrics),
+            _ => throw new ArgumentOutOfRangeException(nameof(point)),
+        };
+        return [.. faults.Distinct(StringComparer.Ordinal)];
+
+        IEnumerable<string> Brokers(Func<BrokerFacts, bool> fails) =>
+            cluster.Brokers.Where(fails).Select(broker => $"broker {broker.Info.Id}");
+        IEnumerable<string> Topics(Func<TopicFacts, bool> fails) => cluster.Topics.Where(fails).Select(topic => topic.Name);
+        IEnumerable<string> Disks(Func<LogDirectoryInfo, bool> fails) =>
+            cluster.Directories.Where(fails).Select(disk => $"{disk.Path} of broker {disk.Broker}");
+        IEnumerable<string> Listeners(Func<BrokerFacts, string, bool> fails) =>
+            cluster.Brokers.SelectMany(broker => broker.Listeners.Where(name => fails(broker, name)));
+    }
+
+    private static IEnumerable<string> LowDefaultsOf(BrokerFacts broker) =>
+        Defaults
+            .Where(wanted => int.TryParse(broker[wanted.Key], CultureInfo.InvariantCulture, out var value) && value < wanted.Min)
+            .Select(wanted => $"{wanted.Key}={broker[wanted.Key]}");
+
+    private static bool IsLoopback(string host) =>
+        host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
+}
+
+/// <summary>The points of docs/production-checklist.md, in its order.</summary>
+public enum ChecklistPoint
+{
+    Health,
+    Controllers,
+    Brokers,
+    Addresses,
+    Racks,
+    Defaults,
+    Replicas,
+    MinIsr,
+    Elections,
+    AutoCreate,
+    Directories,
+    Disks,
+    Tls,
+    Logins,
+    MutualTls,
+    Acls,
+    Metrics,
+}

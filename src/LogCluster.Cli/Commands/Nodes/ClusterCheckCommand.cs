@@ -1,0 +1,62 @@
+using LogCluster.Admin.Health;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Nodes;
+
+/// <summary><c>logctl cluster check</c>: one row for each point of the production checklist, with its remedy.</summary>
+internal static class ClusterCheckCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var skip = Parameter.Repeatable("--skip", "POINT,...", "Leaves out points whose risk you accept.");
+        return new LogctlCommand(
+            "check",
+            "Checks whether the cluster is ready for production, and says how to fix each point. The exit code is 1 for a problem.",
+            "logctl cluster check",
+            "logctl cluster check --skip tls,racks -o json"
+        )
+        {
+            skip,
+        }.WithAction(common, async context =>
+        {
+            var points = PointsWithout([.. context.Get(skip)!.SelectMany(names => names.Split(','))]);
+            return Show(context, points, await ClusterFacts.ReadAsync(context.Admin, context.Cancellation));
+        });
+    }
+
+    private static List<ChecklistPoint> PointsWithout(string[] skipped)
+    {
+        var all = Enum.GetValues<ChecklistPoint>();
+        var names = Array.ConvertAll(all, ChecklistText.NameOf);
+        return skipped.Except(names, StringComparer.Ordinal).FirstOrDefault() is { } unknown
+            ? throw new WrongCommandLineException($"--skip {unknown}: the points are {string.Join(", ", names)}.")
+            : [.. all.ExceptBy(skipped, ChecklistText.NameOf, StringComparer.Ordinal)];
+    }
+
+    private static int Show(CommandContext context, List<ChecklistPoint> points, ClusterFacts cluster)
+    {
+        var exitCode = ExitCode.Done;
+        var isTable = context.Format == OutputFormat.Table;
+        using var rows = isTable
+            ? context.Rows("point", "state", "details")
+            : context.Rows("point", "state", "details", "remedy", "faults");
+        foreach (var point in points)
+        {
+            var faults = ProductionChecklist.FaultsOf(point, cluster);
+            var (details, remedy) = ChecklistText.Of(point, faults);
+            Shown state =
+                remedy is null ? new("ok", Tone: Tone.Good)
+                : point.IsAdvice() ? new("warning", Tone: Tone.Warning)
+                : new("problem", "PROBLEM", Tone.Bad);
+            if (state.Tone == Tone.Bad)
+                exitCode = ExitCode.Failed;
+            object?[] cells = [ChecklistText.NameOf(point), state, details];
+            rows.Write(isTable ? cells : [.. cells, remedy, faults]);
+            if (isTable && remedy is not null)
+                rows.Write("", "", remedy);
+        }
+
+        return exitCode;
+    }
+}

@@ -1,0 +1,127 @@
+using System.Text.RegularExpressions;
+using LogCluster.Cli.Tests.Support;
+using LogCluster.Rules;
+
+namespace LogCluster.Cli.Tests.Documents;
+
+/// <summary>The rules for all commands. It walks their reference, which <see cref="ReferencePageTests"/> keeps equal to the help.</summary>
+public sealed partial class CommandTreeTests
+{
+    /// <summary>The last words of the commands that only read.</summary>
+    private const string Readers =
+        "list describe analyze moves consume search trace diagnose lag peek history export show pending queues exchanges bindings "
+        + "consumers connections find-hanging health console logdirs check dump verify bundle completion";
+
+    private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
+
+    private static readonly List<(string Name, string Help)> Commands =
+    [
+        .. Reference
+            .Split("## logctl ")
+            .Skip(1)
+            .Where(help => !help.Contains("\nCommands:", StringComparison.Ordinal))
+            .Select(help => (help.Split('\n')[0], help)),
+    ];
+
+    /// <summary>Arguments with which each of these commands would change something.</summary>
+    private static readonly (string Name, string Arguments)[] ImmediateChanges =
+    [
+        ("topics create", "new"),
+        ("topics alter", "old --partitions 2 --set retention.ms=1d"),
+        ("topics apply", "topics.json"),
+        ("produce", "old"),
+        ("groups hold", "free"),
+        ("groups release", "held"),
+        ("exchanges create", "new --bind old"),
+        ("exchanges bind", "old.delayed other"),
+        ("exchanges unbind", "old.delayed old"),
+        ("cluster forget", "2"),
+        ("quorum add", "2 3Db5QLSqSZieL3rJBUUegA CONTROLLER://127.0.0.1:1"),
+        ("config alter", "topic/old --set segment.ms=1d"),
+        ("users create", "new --generate"),
+        ("users password", "old --generate"),
+        ("users apply", "users.json"),
+        ("quotas set", "user/old --produce 1MB"),
+        ("tenants create", "new --generate"),
+        ("security init", "secure"),
+        ("acls add", "new read topic/secret"),
+        ("acls delete", "old read topic/secret"),
+        ("bench produce", "old"),
+        ("context use", "second"),
+        ("context set", "third localhost"),
+        ("context delete", "first"),
+    ];
+
+    [Fact]
+    public void A_short_option_has_one_meaning()
+    {
+        var meanings = ShortOption()
+            .Matches(Reference)
+            .ToLookup(match => match.Groups["short"].Value, match => match.Groups["long"].Value, StringComparer.Ordinal);
+        Assert.Contains("--partition", meanings["-p"], StringComparer.Ordinal);
+        Assert.All(meanings, names => Assert.Single(names.Distinct(StringComparer.Ordinal)));
+    }
+
+    [Fact]
+    public void Each_command_either_reads_or_has_a_dry_run()
+    {
+        Assert.All(Commands, command =>
+            Assert.NotEqual(Readers.Split(' ').Contains(command.Name.Split(' ')[^1]), Has(command.Help, "--dry-run"))
+        );
+        Assert.Equal(
+            Commands.Where(command => Has(command.Help, "--dry-run") && !Has(command.Help, "--execute")).Select(command => command.Name),
+            ImmediateChanges.Select(change => change.Name)
+        );
+    }
+
+    [Fact]
+    public async Task A_dry_run_shows_a_change_and_does_not_make_it()
+    {
+        await using var node = await BrokerProcess.StartAsync(
+            $"authorizer.class.name={AccessPolicy.ClassName}",
+            "super.users=User:ANONYMOUS"
+        );
+        using var directory = new TemporaryDirectory();
+        directory.Write("topics.json", """[{"name": "new"}, {"name": "old", "partitions": 2, "config": {"retention.ms": "1d"}}]""");
+        directory.Write("users.json", """[{"name": "old", "passwordFile": "topics.json"}]""");
+        var contexts = directory.Write("contexts", "current=first\ncontext.first=localhost\ncontext.second=localhost\n");
+        var logctl = new Logctl(node.Bootstrap).In(directory.Path).With("LOGCLUSTER_CONTEXT", contexts);
+        await logctl.LinesAsync("topics create old other");
+        await logctl.LinesAsync("exchanges create --for old");
+        await logctl.LinesAsync("offsets commit free --offset old:0=0 --execute");
+        await logctl.LinesAsync("offsets commit held --offset old:0=0 --execute");
+        await logctl.LinesAsync("groups hold held");
+        await logctl.LinesAsync("users create old --generate");
+        await logctl.LinesAsync("acls add old read topic/secret --execute");
+        var before = await StateAsync();
+        Assert.Contains(before, line => line.Contains("secret", StringComparison.Ordinal));
+
+        foreach (var (name, arguments) in ImmediateChanges.Append(("partitions elect-leader", "old")).Append(("topics delete", "old")))
+        {
+            var result = (await logctl.RunAsync($"{name} {arguments} --dry-run", "input")).Failed(0, "Nothing was changed.");
+            Assert.True((result.Output + result.Errors).Count('\n') > 1, $"{name} shows no preview");
+        }
+
+        (await logctl.RunAsync("users delete old --dry-run")).Failed(0, "LogCluster closes its connections");
+        Assert.Equal(before, await StateAsync());
+
+        async Task<string[]> StateAsync() =>
+            [
+                .. (await logctl.RunAsync($"log dump {node.DataDirectory}/__cluster_metadata-0 --decode -o jsonl")).Lines.Where(line =>
+                    ChangeRecord().IsMatch(line)
+                ),
+                .. await logctl.LinesAsync("consume old"),
+                .. Directory.GetFileSystemEntries(directory.Path).Order(StringComparer.Ordinal),
+                await File.ReadAllTextAsync(contexts),
+            ];
+    }
+
+    private static bool Has(string help, string option) => help.Contains($"\n  {option} ", StringComparison.Ordinal);
+
+    [GeneratedRegex(@"(?<short>-\w), (?<long>--[\w-]+)", RegexOptions.ExplicitCapture)]
+    private static partial Regex ShortOption();
+
+    /// <summary>The metadata records that a node does not write by itself.</summary>
+    [GeneratedRegex("(Topic|Partition|Config|Credential|Quota|Entry)_?Record", RegexOptions.ExplicitCapture | RegexOptions.IgnoreCase)]
+    private static partial Regex ChangeRecord();
+}
