@@ -152,6 +152,11 @@ docs: ## generates the references in docs/reference from the code
 	    --filter FullyQualifiedName~ReferencePageTests || exit 1; \
 	done
 
+.PHONY: site
+site: ## builds the documents into a site with search, in artifacts/site
+	@src/packaging/install site
+	@src/packaging/site artifacts/site
+
 chart-values: ## writes the table of all values of the chart to its README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
@@ -213,5 +218,6 @@ ci: ## runs everything that must pass before a change lands
 	@tests/setup/ci
 
 ci-long: ## as ci, with the tests that take minutes each, more seeds, and an hour of odd requests to three nodes
+	@$(MAKE) --no-print-directory site
 	@LONG=yes SEEDS=$(SEEDS) tests/setup/ci
 	@$(MAKE) --no-print-directory fuzz BUILT=yes SECONDS_TO_FUZZ=3600 ARGS="--nodes 3"

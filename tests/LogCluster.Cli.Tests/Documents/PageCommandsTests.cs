@@ -58,7 +58,7 @@ public sealed partial class PageCommandsTests : IDisposable
             .In(_directory.Path)
             .With("XDG_CONFIG_HOME", _directory.Path)
             .With("LOGCLUSTER_CONTEXT", "");
-        (await logctl.RunAsync("topics create before")).Succeeded();
+        (await logctl.RunAsync("topics create before orders")).Succeeded();
         (await logctl.RunAsync("offsets commit billing --offset before:0=0 --execute")).Succeeded();
         Assert.True(CommandsOf(Clients).Count > 15);
         foreach (var line in CommandsOf(Clients))

@@ -30,9 +30,9 @@ public sealed class ShareGroupTests
         await using var node = await BrokerProcess.StartAsync();
         foreach (
             var line in File.ReadLines(Path.Combine(Repository.Root, "docs/queues.md"))
-                .Where(line => line.Split(' ') is ["logctl", "topics" or "config", ..])
+                .Where(line => line.Split(' ') is ["$", "logctl", "topics" or "config", ..])
         )
-            await QuorumText.Logctl(node.Bootstrap, line.Split(' ')[1..]).RunAsync();
+            await QuorumText.Logctl(node.Bootstrap, line.Split(' ')[2..]).RunAsync();
         using var producer = StockClient.Producer(node.Bootstrap);
         foreach (var job in new[] { "busy", "poison", "fine" })
             await producer.ProduceAsync("jobs", new() { Value = job });

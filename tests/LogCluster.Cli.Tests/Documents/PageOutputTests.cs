@@ -1,0 +1,99 @@
+using System.Text.RegularExpressions;
+
+namespace LogCluster.Cli.Tests.Documents;
+
+/// <summary>
+/// Types the commands in the <c>console</c> blocks of each page, on a new cluster, and compares what they print with the page.
+/// LOGCLUSTER_UPDATE_SNAPSHOTS=1 writes the output into the page instead, unless the page has shortened it with three dots.
+/// </summary>
+public sealed partial class PageOutputTests
+{
+    private const string MovePage = "docs/move-from-kafka.md";
+    private const string Gap = "...";
+
+    public static TheoryData<string> Pages =>
+        [
+            .. Directory
+                .GetFiles(Path.Combine(Repository.Root, "docs"), "*.md", SearchOption.AllDirectories)
+                .Append(Path.Combine(Repository.Root, "README.md"))
+                .Where(file => Step().IsMatch(File.ReadAllText(file)))
+                .Select(file => Path.GetRelativePath(Repository.Root, file))
+                .Where(page => page != MovePage)
+                .Order(StringComparer.Ordinal),
+        ];
+
+    [Theory]
+    [MemberData(nameof(Pages))]
+    public Task The_commands_print_what_the_page_shows(string page) => FollowAsync(page, "logcluster");
+
+    [KafkaToolsFact]
+    [Trait("Category", "Long")]
+    public Task The_move_from_Kafka_goes_as_its_page_shows() => FollowAsync(MovePage, "kafka");
+
+    [Theory]
+    [InlineData("lag  3  0.2 s ago", "lag 3 12 s ago", true)]
+    [InlineData("lag 3", "lag 4", false)]
+    [InlineData("", "No broker responds.", false)]
+    [InlineData("a\n...\nd", "a\nb\nc\nd", true)]
+    [InlineData("a\n...\nd", "a\nb\nc", false)]
+    public void Only_values_that_vary_may_differ(string shown, string printed, bool isSame) =>
+        Assert.Equal(isSame, IsSame(shown, printed, masksNumbers: false));
+
+    private static async Task FollowAsync(string page, string service)
+    {
+        var path = Path.Combine(Repository.Root, page);
+        var text = await File.ReadAllTextAsync(path);
+        var hosts = Machines().Match(text) is { Success: true } named ? named.Value.Split(' ') : [PageCluster.LoneHost];
+        using var cluster = new PageCluster(hosts);
+        await cluster.StartAsync(service);
+        var updated = text;
+        foreach (var step in Step().Matches(text).AsEnumerable())
+        {
+            var (line, shown) = (step.Groups["line"].Value, step.Groups["output"]);
+            var printed = await cluster.RunAsync(line);
+            if (IsShown(printed))
+                continue;
+            if (
+                Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") == "1"
+                && !shown.Value.Contains(Gap, StringComparison.Ordinal)
+            )
+            {
+                updated = updated[..^(text.Length - shown.Index)] + printed + text[(shown.Index + shown.Length)..];
+                await File.WriteAllTextAsync(path, updated);
+                continue;
+            }
+
+            // A reader is slower than this test, so the cluster may take a moment to get there.
+            await Wait.ForAsync(() => cluster.RunAsync(line), IsShown, goal: $"{line} to print\n{shown}It first printed\n{printed}");
+
+            // With several nodes, chance decides on leaders, epochs and placement.
+            bool IsShown(string output) => IsSame(shown.Value, output, masksNumbers: hosts.Length > 1);
+        }
+    }
+
+    private static bool IsSame(string shown, string printed, bool masksNumbers)
+    {
+        var parts = shown.Split(Gap).Select(part => Regex.Escape(Mask(part)));
+        return Regex.IsMatch(Mask(printed), $"^{string.Join(".*", parts)}$", RegexOptions.None, Wait.Patience);
+
+        string Mask(string text)
+        {
+            text = Varying().Replace(string.Join(' ', text.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries)), "#");
+            return masksNumbers ? Number().Replace(text, "#") : text;
+        }
+    }
+
+    /// <summary>A command with its output. One inside a comment prepares the cluster, and readers do not see it.</summary>
+    [GeneratedRegex(@"^\$ (?<line>.+)\n(?<output>((?!\$ |```|-->).*\n)*)", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
+    private static partial Regex Step();
+
+    [GeneratedRegex("(?<=<!-- machines: ).+(?= -->)")]
+    private static partial Regex Machines();
+
+    /// <summary>Times, ages, sizes, percentages and ids.</summary>
+    [GeneratedRegex(@"\d{4}-[\d-]+T[\d:.]+Z|[\d.]+ (s\b|min\b|[KMGT]?B\b|%)|(?<!\S)[\w-]{22}(?!\S)", RegexOptions.ExplicitCapture)]
+    private static partial Regex Varying();
+
+    [GeneratedRegex(@"\d+")]
+    private static partial Regex Number();
+}
