@@ -105,6 +105,8 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
         if (_wasKafka)
         {
             yield return $"controller.quorum.voters={string.Join(',', hosts[..3].Select(voter => $"{voter[^1]}@{voter}:9093"))}";
+            // Six JVMs that start on a busy machine need more than the default minute.
+            yield return "initial.broker.registration.timeout.ms=300000";
             yield break;
         }
 

@@ -32,6 +32,7 @@ public sealed partial class PageOutputTests
 
     [Theory]
     [InlineData("lag  3  0.2 s ago", "lag 3 12 s ago", true)]
+    [InlineData("3 9kzDjzGF2dhAoYijn-_RSA", "3 B-zDjzGF2dhAoYijn-_RSA", true)]
     [InlineData("lag 3", "lag 4", false)]
     [InlineData("", "No broker responds.", false)]
     [InlineData("a\n...\nd", "a\nb\nc\nd", true)]
@@ -91,7 +92,7 @@ public sealed partial class PageOutputTests
     private static partial Regex Machines();
 
     /// <summary>Times, ages, sizes, percentages and ids.</summary>
-    [GeneratedRegex(@"\d{4}-[\d-]+T[\d:.]+Z|[\d.]+ (s\b|min\b|[KMGT]?B\b|%)|(?<!\S)[\w-]{22}(?!\S)", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"\d{4}-[\d-]+T[\d:.]+Z|[\d.]+ (s|min|[KMGT]?B|%)(?![\w-])|(?<!\S)[\w-]{22}(?!\S)", RegexOptions.ExplicitCapture)]
     private static partial Regex Varying();
 
     [GeneratedRegex(@"\d+")]
