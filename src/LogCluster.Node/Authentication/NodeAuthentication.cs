@@ -119,6 +119,9 @@ public sealed class NodeAuthentication
     /// <inheritdoc cref="SaslServer.PasswordMechanisms"/>
     public IEnumerable<string> PasswordMechanismsOf(string listener) => _listeners[listener]?.Sasl?.PasswordMechanisms ?? [];
 
+    /// <inheritdoc cref="SaslServer.OAuth"/>
+    public OAuthServer? OAuthOf(string listener) => _listeners[listener]?.Sasl?.OAuth;
+
     /// <summary>
     /// How somebody else connects to a listener from inside this process. It never shows the node's certificate, which may be a super
     /// user's.

@@ -21,7 +21,7 @@ internal sealed class OAuthClient
 
     public OAuthClient(SecuritySettings settings, TimeProvider time)
     {
-        (_provider, _time) = (new IdentityProvider(settings, Key, time), time);
+        (_provider, _time) = (IdentityProvider.Of(settings, Key, time), time);
         var options = JaasOptions.Of(settings);
         if (_provider.IsFile)
             return;
@@ -32,9 +32,11 @@ internal sealed class OAuthClient
             _form["scope"] = scope;
     }
 
-    public async Task RunAsync(SaslExchange exchange)
+    public async Task RunAsync(SaslExchange exchange) =>
+        await ShowAsync(exchange, _provider.IsFile ? (await _provider.ReadAsync()).Trim() : await ObtainAsync());
+
+    public static async Task ShowAsync(SaslExchange exchange, string token)
     {
-        var token = _provider.IsFile ? (await _provider.ReadAsync()).Trim() : await ObtainAsync();
         var answer = await exchange($"n,,\u0001auth=Bearer {token}\u0001\u0001");
         if (answer.Length > 0)
             throw new LoginException("The server does not accept the token.");

@@ -50,6 +50,10 @@ public sealed class SaslLogin : ILogin
             ConversationOf(ScramMechanism.Find(mechanism), user, password, isToken: false)
         );
 
+    /// <param name="token">Returns the current token for OAUTHBEARER.</param>
+    public SaslLogin(Func<string> token) =>
+        (Mechanism, _converse) = (SaslNames.OAuthBearer, exchange => OAuthClient.ShowAsync(exchange, token()));
+
     private static Func<SaslExchange, Task> ConversationOf(ScramMechanism? scram, string user, string password, bool isToken) =>
         scram is null ? exchange => exchange($"\0{user}\0{password}") : new ScramClient(scram, user, password, isToken).RunAsync;
 

@@ -11,7 +11,6 @@ public sealed class SaslServer
 
     private readonly List<ScramServer> _scram = [];
     private PlainServer? _plain;
-    private OAuthServer? _oauth;
 
     /// <summary>
     /// Prepares the mechanisms that the settings enable. Throws <see cref="InvalidDataException"/> with one plain sentence.
@@ -26,6 +25,9 @@ public sealed class SaslServer
 
     /// <summary>The mechanisms that take a name and a password.</summary>
     public IEnumerable<string> PasswordMechanisms => Offers.Select(offer => offer.Name).Where(name => name != SaslNames.OAuthBearer);
+
+    /// <summary>The check of tokens; null without OAUTHBEARER.</summary>
+    public OAuthServer? OAuth { get; private set; }
 
     /// <summary>Whether PLAIN or SCRAM has a user of this name.</summary>
     public bool Knows(string user) => _plain?.Knows(user) == true || _scram.Exists(scram => scram.Knows(user));
@@ -42,8 +44,8 @@ public sealed class SaslServer
     internal async Task<(Identity Identity, TimeSpan SessionMax)> IdentifyAsync(string user, string secret)
     {
         var isToken = secret.StartsWith("eyJ", StringComparison.Ordinal) && secret.AsSpan().Count('.') == 2;
-        if (isToken && _oauth is not null)
-            return (await _oauth.IdentifyAsync(secret), SessionMaxOf(SaslNames.OAuthBearer));
+        if (isToken && OAuth is not null)
+            return (await OAuth.IdentifyAsync(secret), SessionMaxOf(SaslNames.OAuthBearer));
         if (_plain?.Accepts(user, secret) == true)
             return (new(Principal.User(user)), SessionMaxOf(SaslNames.Plain));
         foreach (var scram in _scram)
@@ -65,8 +67,8 @@ public sealed class SaslServer
         {
             case SaslNames.OAuthBearer:
                 RefuseForeignTokenRules(settings);
-                _oauth = new OAuthServer(settings, time);
-                return new(name, _oauth.RespondAsync, sessionMax);
+                OAuth = new OAuthServer(settings, time);
+                return new(name, OAuth.RespondAsync, sessionMax);
             case SaslNames.Plain:
                 _plain = new PlainServer(settings);
                 return new(name, _plain.RespondAsync, sessionMax);

@@ -1,5 +1,4 @@
 using LogCluster.Networking;
-using LogCluster.Security.Settings;
 using Microsoft.IdentityModel.Tokens;
 
 namespace LogCluster.Security.Sasl;
@@ -8,16 +7,12 @@ namespace LogCluster.Security.Sasl;
 /// The public keys of an OAuth provider (RFC 7517). They are read for the first login, when they are old, and for an unknown key. While the
 /// provider is down or has no keys, the last ones count, so it holds up no start. Thread-safe.
 /// </summary>
-internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
+internal sealed class SigningKeys(IdentityProvider provider, TimeSpan ageMax, TimeProvider time)
 {
-    private const string Key = "sasl.oauthbearer.jwks.endpoint.url";
-
     /// <summary>Strangers can invent keys, and must not flood the provider that way.</summary>
     private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
-    private readonly IdentityProvider _provider = new(settings, Key, time);
-    private readonly TimeSpan _ageMax = settings.OAuthJwksEndpointRefresh;
     private volatile IList<SecurityKey> _keys = [];
     private Task<string?>? _reading;
     private long _readAt;
@@ -34,8 +29,8 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
         lock (_lock)
         {
             var age = time.GetElapsedTime(_readAt);
-            if (_reading is null || (_reading.IsCompleted && (age >= _ageMax || (!isKnown && age >= PauseMin))))
-                (_reading, _readAt, _readsForAge) = (Task.Run(ReadAsync), time.GetTimestamp(), age >= _ageMax);
+            if (_reading is null || (_reading.IsCompleted && (age >= ageMax || (!isKnown && age >= PauseMin))))
+                (_reading, _readAt, _readsForAge) = (Task.Run(ReadAsync), time.GetTimestamp(), age >= ageMax);
             // An old key may have been withdrawn. A fresh one need not wait for a reading that a stranger has caused.
             if (isKnown && !_readsForAge)
                 return _keys;
@@ -50,17 +45,17 @@ internal sealed class SigningKeys(SecuritySettings settings, TimeProvider time)
     {
         try
         {
-            var keys = new JsonWebKeySet(await _provider.ReadAsync()).GetSigningKeys();
+            var keys = new JsonWebKeySet(await provider.ReadAsync()).GetSigningKeys();
             // Any JSON object reads as an empty set, also the error page of a gateway.
             if (!keys.Any(key => key is AsymmetricSecurityKey))
-                return $"{Key} has no public key for signatures.";
+                return $"{provider.Name} has no public key for signatures.";
             _keys = keys;
             return null;
         }
         catch (Exception e)
         {
             // The parser throws many types.
-            return e is LoginException ? e.Message : $"{Key} has no JSON Web Key Set.";
+            return e is LoginException ? e.Message : $"{provider.Name} has no JSON Web Key Set.";
         }
     }
 }
