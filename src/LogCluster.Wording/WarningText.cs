@@ -12,8 +12,23 @@ public static class WarningText
         {
             PlanWarning.GroupRunning w => $"Group {w.Group} is running, and its members would overwrite this. First stop them"
                 + (w.CanBeHeld ? $", or hold the group: logctl groups hold {SafeText.Quote(w.Group)}" : "."),
+            PlanWarning.GroupPaused w => "The members pause for a moment, and then go on."
+                + (
+                    w.Uncommitted.Count == 0
+                        ? ""
+                        : $" They have no commit in {Excerpt.OfNames([.. w.Uncommitted.Select(id => $"{id}")])}, "
+                            + "so they begin at the first record there."
+                ),
+            PlanWarning.ReplicasCopied w =>
+                $"The brokers copy {Units.Size(w.Bytes)}. The old replicas stay until the new ones are in sync.",
+            PlanWarning.FewerReplicas w => $"This leaves only {Units.Count(w.Count, "replica")}. Check that min.insync.replicas allows it.",
+            PlanWarning.LeadersUnclean =>
+                "The records that only the missing brokers have are lost for good. If you can, start those instead.",
             PlanWarning.GroupCreated w =>
                 $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
+            PlanWarning.PositionMoves(0, 0) => "The group stays where it is.",
+            PlanWarning.PositionMoves(var skipped, 0) => $"The group skips {Units.Count(skipped, "record")}.",
+            PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Units.Count(repeated, "record")} again.",
             PlanWarning.PositionMoves w =>
                 $"The group skips {Units.Count(w.SkippedCount, "record")}, and reads {Units.Count(w.RepeatedCount, "record")} again.",
             PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "

@@ -42,6 +42,21 @@ public sealed partial class DeadLetterClient(AdminClient admin)
             yield return (letter, ledger.Covers(letter));
     }
 
+    /// <summary>Counts the letters that no redrive has sent back. After so many bytes it stops, and there may be more.</summary>
+    public async Task<(long Count, bool IsComplete)> CountWaitingAsync(string topic, long bytesMax)
+    {
+        var (count, bytes) = (0L, 0L);
+        await foreach (var (letter, isRedriven) in ReadAsync(new(topic, new()), CancellationToken.None))
+        {
+            count += isRedriven ? 0 : 1;
+            bytes += letter.Record.SizeBytes + ReadThrottle.RecordOverheadBytes;
+            if (bytes > bytesMax)
+                return (count, false);
+        }
+
+        return (count, true);
+    }
+
     /// <summary>Counts by origin, group and reason, the largest first.</summary>
     public async Task<List<DeadLetterCount>> CountAsync(DeadLetterQuery query, CancellationToken cancellation)
     {

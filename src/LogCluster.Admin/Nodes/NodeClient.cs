@@ -105,12 +105,11 @@ public sealed class NodeClient(Cluster cluster)
     }
 
     /// <summary>The recent traffic of each broker that responds. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
-    public async Task<List<TrafficReport>> TrafficAsync(long sinceMs)
+    public async Task<List<TrafficReport>> TrafficAsync(long sinceMs, int? onlyBroker = null)
     {
-        var brokers = (await DescribeBrokersAsync()).ToLookup(
-            broker => broker is { Responds: true, IsFenced: false },
-            broker => broker.Info.Id.Value
-        );
+        var brokers = (await DescribeBrokersAsync())
+            .Where(broker => onlyBroker is null || broker.Info.Id.Value == onlyBroker)
+            .ToLookup(broker => broker is { Responds: true, IsFenced: false }, broker => broker.Info.Id.Value);
         foreach (var id in brokers[false])
             cluster.Gaps.AddBroker(id);
         return [.. (await Task.WhenAll(brokers[true].Select(AskAsync))).OfType<TrafficReport>()];

@@ -9,6 +9,15 @@ public abstract record PlanWarning
     /// <summary>The only warning that blocks a plan: applying it fails while the members run.</summary>
     public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
 
+    /// <summary>The operation holds the group for a moment, and first commits the log start in partitions without a commit.</summary>
+    public sealed record GroupPaused(IReadOnlyList<TopicPartition> Uncommitted) : PlanWarning;
+
+    public sealed record ReplicasCopied(long Bytes) : PlanWarning;
+
+    public sealed record FewerReplicas(int Count) : PlanWarning;
+
+    public sealed record LeadersUnclean : PlanWarning;
+
     public sealed record GroupCreated(string Group, IReadOnlyList<string> ExistingGroups) : PlanWarning;
 
     public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning;

@@ -1,0 +1,31 @@
+using LogCluster.Admin.Connections;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>Gives partitions without a leader one that may lack records.</summary>
+public sealed class ForcedElection(AdminClient admin)
+{
+    /// <summary>Finds the partitions that have no leader, but a replica on a broker in service.</summary>
+    public async Task<List<TopicPartition>> PlanAsync()
+    {
+        var metadata = await admin.Cluster.DescribeAsync(null);
+        return
+        [
+            .. metadata
+                .Topics.Values.SelectMany(topic => topic.Places)
+                .Where(place => place.Info.Leader == NodeId.None && place.Info.Replicas.Any(metadata.Brokers.ContainsKey))
+                .Select(place => place.Id),
+        ];
+    }
+
+    public async Task ApplyAsync(IReadOnlyList<TopicPartition> partitions)
+    {
+        if (partitions.Count == 0)
+            throw new AdminException("None of these partitions waits for an election.");
+        foreach (var topic in (await admin.Reassignments.ElectLeadersAsync(partitions, isUnclean: true)).ReplicaElectionResults)
+        {
+            foreach (var result in topic.PartitionResult.Where(result => result.ErrorCode != ErrorCode.ElectionNotNeeded))
+                result.ErrorCode.ThrowIfError($"{topic.Topic}-{result.PartitionId}", result.ErrorMessage);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>A <see cref="RecordSkip"/> that also works while the members run: it holds the group, skips, and releases the group.</summary>
+public sealed class HeldSkip(AdminClient admin, string group, TopicPartition partition, string? deadLetterTopic)
+{
+    private readonly RecordSkip _skip = new(admin, group);
+    private readonly GroupHold _hold = new(admin, group);
+
+    /// <param name="offset">The record that must be the next one; null for any.</param>
+    public async Task<HeldSkipPlan> PlanAsync(long? offset, CancellationToken cancellation)
+    {
+        var skip = await PlanSkipAsync(offset, cancellation);
+        var running = new PlanWarning.GroupRunning(group, CanBeHeld: true);
+        if (!skip.Offsets.Warnings.Contains(running))
+            return new(skip, Hold: null, skip.Offsets.Warnings);
+        // A member that fails at its first record never commits. From the start of a log it misses nothing.
+        var hold = await _hold.PlanAsync(isHeld: true, uncommitted: new OffsetPosition.Earliest());
+        var paused = new PlanWarning.GroupPaused([.. hold.FirstCommits.Keys.Where(id => id != partition).Order()]);
+        return new(skip, hold, [.. skip.Offsets.Warnings.Where(warning => warning != running), paused]);
+    }
+
+    /// <summary>If a member hangs, this fails and the hold stays, so that a second try succeeds when that member is gone.</summary>
+    public async Task ApplyAsync(HeldSkipPlan plan)
+    {
+        if (plan.Hold is null)
+        {
+            await _skip.ApplyAsync(plan.Skip);
+            return;
+        }
+
+        await _hold.ApplyAsync(plan.Hold);
+        try
+        {
+            // Members commit when they revoke their partitions.
+            await _skip.ApplyAsync(await PlanSkipAsync(plan.Skip.Record.Offset, CancellationToken.None));
+        }
+        finally
+        {
+            await _hold.ApplyAsync(await _hold.PlanAsync(isHeld: false));
+        }
+    }
+
+    private async Task<SkipPlan> PlanSkipAsync(long? offset, CancellationToken cancellation)
+    {
+        var plan = await _skip.PlanAsync(partition, deadLetterTopic, cancellation);
+        return offset is null || plan.Record.Offset == offset
+            ? plan
+            : throw new AdminException($"Group {group} is at offset {plan.Record.Offset} of {partition} now, so nothing was skipped.");
+    }
+}
+
+/// <summary>A skip, and the hold that it needs; null if the group is stopped or held already.</summary>
+public sealed record HeldSkipPlan(SkipPlan Skip, HoldPlan? Hold, IReadOnlyList<PlanWarning> Warnings);
