@@ -92,7 +92,7 @@ internal static class NodeHost
         if (advice is not null)
             Say(advice);
         await using (management)
-        await using (await NodeConsole.StartAsync(node, config))
+        await using (await NodeConsole.StartAsync(node, config, ServerVersion.Text))
         {
             if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)
                 await node.Failed;

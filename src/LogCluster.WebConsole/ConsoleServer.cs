@@ -12,13 +12,12 @@ public sealed class ConsoleServer : IAsyncDisposable
     private readonly HttpServer _server;
     private readonly SessionTable _sessions;
 
-    /// <param name="hosts">The names that browsers may use, besides localhost and numeric addresses.</param>
-    public ConsoleServer(HttpEndpoint endpoint, IConsoleAccess access, IReadOnlyList<string> hosts)
+    public ConsoleServer(HttpEndpoint endpoint, IConsoleAccess access, ConsoleSettings settings)
     {
         _server = new(endpoint, Limits, ApiJson.Default);
         _sessions = new(access, TimeProvider.System);
-        _server.App.Use(new RequestGuard(_sessions, new(hosts)).ServeAsync);
-        ConsoleApi.Map(_server.App, _sessions);
+        _server.App.Use(new RequestGuard(_sessions, settings).ServeAsync);
+        ConsoleApi.Map(_server.App, _sessions, settings);
     }
 
     /// <inheritdoc cref="HttpServer.StartAsync"/>

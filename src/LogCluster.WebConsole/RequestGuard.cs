@@ -10,11 +10,13 @@ namespace LogCluster.WebConsole;
 /// <summary>
 /// Stands before every handler: checks host, origin and session, sets the browser's policies, and puts failures into words.
 /// </summary>
-internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
+internal sealed class RequestGuard(SessionTable sessions, ConsoleSettings settings)
 {
     private const string Policy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
         + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+    private readonly AllowedHosts _hosts = new(settings.Hosts);
 
     public async Task ServeAsync(HttpContext context, RequestDelegate next)
     {
@@ -23,7 +25,7 @@ internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
         headers["Referrer-Policy"] = headers["Cross-Origin-Resource-Policy"] = "same-origin";
         try
         {
-            if (hosts.RefusalOf(context.Request) is { } refusal)
+            if (_hosts.RefusalOf(context.Request) is { } refusal)
                 throw new RefusedException(StatusCodes.Status421MisdirectedRequest, refusal);
             if (!context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal))
             {
@@ -57,13 +59,15 @@ internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
             throw new RefusedException(StatusCodes.Status403Forbidden, "This call needs the header X-Requested-With, with any value.");
         if (CrossSite.IsDeclared(request))
             throw new RefusedException(StatusCodes.Status403Forbidden, "Other sites may not call the console.");
-        if (context.GetEndpoint() is null)
+        if (context.GetEndpoint() is not { } call)
             throw new RefusedException(StatusCodes.Status404NotFound, "There is no such call. /openapi.json lists them.");
-        if (request.Path.Value is "/api/session")
+        if (call.Metadata.Contains(Exemption.NeedsNoLogin))
             return;
         var session = await sessions.FindAsync(context) ?? throw new RefusedException(StatusCodes.Status401Unauthorized, "Log in first.");
         if (sessions.Access.RefusalOf(new(Principal.User(session.User), HttpCaller.PeerOf(context).Host)) is { } refusal)
             throw new RefusedException(StatusCodes.Status403Forbidden, refusal);
+        if (settings.IsReadOnly && !HttpMethods.IsGet(request.Method) && !call.Metadata.Contains(Exemption.ChangesNothing))
+            throw new RefusedException(StatusCodes.Status403Forbidden, "This console is read-only.");
         context.Features.Set(session);
     }
 
@@ -72,7 +76,8 @@ internal sealed class RequestGuard(SessionTable sessions, AllowedHosts hosts)
         {
             RefusedException e => e.Status,
             BadHttpRequestException e => e.StatusCode,
-            NoBrokerException { IsLoginRefused: true } when sessions.Access.Kind == LoginKind.Password => StatusCodes.Status401Unauthorized,
+            NoBrokerException { IsLoginRefused: true } when sessions.Access.Kind is LoginKind.Password or LoginKind.OpenId =>
+                StatusCodes.Status401Unauthorized,
             AdminException e when e.Error.IsDenial() => StatusCodes.Status403Forbidden,
             UnusableTopicException => StatusCodes.Status404NotFound,
             NoBrokerException or IOException or TimeoutException or OperationCanceledException => StatusCodes.Status503ServiceUnavailable,

@@ -1,9 +1,11 @@
 import { expect } from "@playwright/test";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { CompressionTypes } from "kafkajs";
-import { asScript, button, confirm, inspect, row, rows, submit, test } from "./browser";
+import Provider from "oidc-provider";
+import { asScript, button, confirm, dialog, fill, inspect, row, rows, submit, test } from "./browser";
 import { Cluster, hosts, logctl, run } from "./cluster";
 import { producerOptions } from "./shop";
 
@@ -24,7 +26,7 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
     exchanges: "No exchanges.",
     amqp: "No queues.",
     transactions: "No transactional producers.",
-    access: "No SCRAM users.",
+    access: "Every user may do everything.",
     topics: "Create the first one.",
   };
   for (const [path, sentence] of Object.entries(sentences)) {
@@ -172,4 +174,141 @@ test("the queues of AMQP show their figures, bindings and messages, and keep the
   await inspect(page, "amqp");
   await page.getByRole("link", { name: "Pending messages" }).click();
   await expect(rows(page, "Pending messages")).toHaveCount(1);
+});
+
+test("a running group is helped past its poison record, which is then retried alone", async ({ page }) => {
+  cluster.startAlone(
+    "logcluster.console.listener=:7292",
+    "logcluster.diagnosis.window.ms=3000",
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=1",
+  );
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create orders dlq.orders");
+  await cluster.logctl("produce dlq.orders --header __dlq.errors.topic=orders", "unrelated\n");
+  await cluster.logctl("produce orders", "first\npoison\nlast\n");
+  const handled = new Set<string>();
+  const consumer = cluster.kafka.consumer({ groupId: "billing", maxWaitTimeInMs: 100, heartbeatInterval: 200 });
+  await consumer.subscribe({ topic: "orders", fromBeginning: true });
+  await consumer.run({
+    eachBatchAutoResolve: false,
+    async eachBatch({
+      batch: {
+        messages: [next],
+      },
+      resolveOffset,
+    }) {
+      if (`${next!.value}` === "poison") return sleep(100);
+      handled.add(`${next!.value}`);
+      resolveOffset(next!.offset);
+    },
+  });
+  try {
+    await page.goto("/");
+    await expect(page.getByText("billing is stuck at offset 1")).toBeVisible();
+    await button(page, "Skip this record").click();
+    await page.getByLabel("Keep it as a dead letter").selectOption("dlq.orders");
+    await expect(dialog(page)).toContainText(/poison.*The members pause/);
+    await inspect(page, "skip");
+    await confirm(page, "Skip", "billing");
+    await expect.poll(() => [...handled]).toEqual(["first", "last"]);
+  } finally {
+    await consumer.disconnect();
+  }
+
+  await page.getByText("2 dead letters are waiting").getByRole("link").click();
+  await page.getByRole("link", { name: "Browse its messages" }).click();
+  await button(page, "0:1").click();
+  await button(page, "Retry in its origin").click();
+  await submit(page, "Send back");
+  await button(page, "Retry in its origin").click();
+  await expect(dialog(page)).toContainText("Nothing is left");
+  expect(await cluster.logctl("consume orders")).toBe("first\npoison\nlast\npoison\n");
+  await page.goto("/");
+  await expect(page.getByText("1 dead letter is waiting")).toBeVisible();
+});
+
+test.describe("in Tokyo", () => {
+  test.use({ timezoneId: "Asia/Tokyo" });
+
+  test("a read-only console names its cluster, turns pages, shows both zones and exports, but changes nothing", async ({
+    page,
+    request,
+  }) => {
+    cluster.startAlone("logcluster.console.listener=:7292", "logcluster.console.read.only=true", "logcluster.console.name=shop-eu");
+    await cluster.waitFor(/The console listens/);
+    await cluster.logctl("topics create orders --config retention.ms=-1");
+    const lines = Array.from({ length: 120 }, (_, index) =>
+      JSON.stringify({ value: `order ${index}`, timestamp: 1_700_000_000_000 + index }),
+    );
+    await cluster.logctl("produce orders --format jsonl", lines.join("\n"));
+    await page.goto("/topics/orders");
+    await expect(page.getByRole("banner")).toContainText(/shop-euLogCluster \d+\.\d+.*Read-only/);
+    const first = rows(page, "Messages").first();
+    await expect(first).toContainText("2023-11-14 22:13:20.119");
+    await expect(button(page, "Delete")).toBeHidden();
+    for (const [turn, newest, count] of [
+      ["Older", 71, 48],
+      ["Older", 23, 24],
+      ["Newer", 71, 48],
+    ] as const) {
+      await button(page, turn).click();
+      await expect(button(first, `0:${newest}`)).toBeVisible();
+      await expect(rows(page, "Messages")).toHaveCount(count);
+    }
+
+    await button(page, "Local time").click();
+    await page.reload();
+    await expect(page.locator(".figures")).toContainText("RetentionForever");
+    await fill(page, { From: "2023-11-15 07:13:20.007" });
+    await button(page, "Show").click();
+    await expect(first).toContainText("0:72023-11-15 07:13:20.007");
+    await button(page, "Export").click();
+    const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
+    expect(file.suggestedFilename()).toBe("orders.jsonl");
+    expect(
+      readFileSync(await file.path(), "utf8")
+        .trim()
+        .split("\n"),
+    ).toHaveLength(113);
+
+    const { paths } = await (await request.get("/openapi.json")).json();
+    for (const [path, methods] of Object.entries<object>(paths).filter(([name]) => !/^\/api\/session|search$/.test(name)))
+      for (const method of Object.keys(methods).filter((name) => name !== "get")) {
+        const response = await request.fetch(path.replace(/{\w+}/g, "0"), { method, headers: asScript, data: {} });
+        expect(await response.json(), path).toEqual({ text: "This console is read-only." });
+      }
+  });
+});
+
+test("a user logs in at a real provider of OpenID Connect, and returns to the same page", async ({ page, request }) => {
+  const issuer = `http://${hosts[0]}:7392`;
+  const provider = new Provider(issuer, {
+    clients: [{ client_id: "logcluster", token_endpoint_auth_method: "none", redirect_uris: ["http://127.0.0.1:7292/login"] }],
+  });
+  // Its pages would load a font from the internet.
+  provider.use(async (context, next) => {
+    await next();
+    if (typeof context.body === "string") context.body = context.body.replace(/@import.*?\);/g, "");
+  });
+  const listener = provider.listen(7392, hosts[0]);
+  try {
+    cluster.startAlone("logcluster.console.listener=127.0.0.1:7292", `logcluster.console.oidc.issuer=${issuer}`);
+    await cluster.waitFor(/The console listens/);
+    await page.goto("/login?code=of-a-stranger&state=guessed");
+    await expect(page.getByRole("alert")).toContainText("began elsewhere");
+    await page.goto("/topics?search=x");
+    await button(page, "Log in with single sign-on").click();
+    await page.locator("[name=login]").fill("alice");
+    await page.locator("[name=password]").fill("any");
+    await button(page, "Sign-in").click();
+    await button(page, "Continue").click();
+    await expect(page.getByText("No topic matches.")).toBeVisible();
+    await expect(page.getByRole("banner")).toContainText("alice");
+    expect((await request.get("/api/topics")).status()).toBe(401);
+    await button(page, "Log out").click();
+    await expect(button(page, "Log in with single sign-on")).toBeVisible();
+  } finally {
+    listener.close().closeAllConnections();
+  }
 });

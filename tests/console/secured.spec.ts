@@ -34,7 +34,9 @@ async function search(page: Page, fields: Record<string, string>) {
 test("a topic is created, configured, trimmed and deleted", async ({ page }) => {
   await open(page, "/topics");
   await button(page, "Create topic").click();
-  await submit(page, "Create", { Name: "invoices", Partitions: "2", Settings: "max.message.bytes=5000" });
+  await fill(dialog(page), { Name: "invoices", Partitions: "2", Settings: "max.message.bytes=5000\nretention.ms=7d" });
+  await expect(rows(page, "Preview")).toHaveText(/invoices.*2 partitions/);
+  await submit(page, "Create");
   await page.getByRole("link", { name: "invoices" }).click();
   await cluster.logctl("produce invoices --partition 1", "a\nb\nc\n");
   await button(page, "Partitions").click();
@@ -47,9 +49,12 @@ test("a topic is created, configured, trimmed and deleted", async ({ page }) => 
   await button(row(page, "Settings", /^retention.ms/), "Edit").click();
   await fill(dialog(page), { Value: "1" });
   await expect(dialog(page)).toContainText("now: 3 records");
-  await fill(dialog(page), { Value: "7200000" });
+  await fill(dialog(page), { Value: "2h" });
+  await expect(rows(page, "Preview")).toContainText("7 days2 h");
   await confirm(page, "Save", "invoices");
-  expect(await cluster.logctl("config describe topic/invoices")).toContain("7200000");
+  expect(await cluster.logctl("config describe topic/invoices --output jsonl")).toContain("7200000");
+
+  await expect(page.locator(".figures")).toContainText("Retention2 h");
 
   await button(page, "Trim").click();
   await expect(dialog(page)).toContainText("This deletes up to 3 records");
@@ -68,6 +73,7 @@ test("messages are followed, browsed, searched, shared, traced and sent again", 
   await open(page, "/topics/orders");
   const first = rows(page, "Messages").first();
   const newest = await first.textContent();
+  await expect(page.getByRole("figure")).toHaveText(/[1-9]\S*\s+produced/);
   await inspect(page, "messages");
   await button(page, "Follow").click();
   await expect(first).not.toHaveText(newest!);
@@ -85,6 +91,8 @@ test("messages are followed, browsed, searched, shared, traced and sent again", 
   await page.reload();
   const value = page.getByRole("region", { name: "Value" });
   await expect(value).toContainText('"id": 9007199254740993');
+  await expect(value.locator(".json-literal")).toHaveText("9007199254740993");
+  await expect(value.locator(".json-name")).toHaveText(['"id"', '"item"', '"name"']);
   await expect(rows(page, "Headers")).toHaveText("sourceconsole");
   await button(page, "Trace").click();
   await expect(row(page, "Trace", "by group billing")).toBeVisible();
@@ -146,7 +154,7 @@ test("a group is held, reset, restored and released", async ({ page }) => {
   const before = await offsets();
 
   await button(page, "Reset offsets").click();
-  await expect(dialog(page)).toContainText(/skips 0 records, and reads [1-9]/);
+  await expect(dialog(page)).toContainText(/The group reads [1-9]/);
   await inspect(page, "reset");
   await confirm(page, "Reset", "billing");
   expect(await offsets()).not.toBe(before);
@@ -159,7 +167,7 @@ test("a group is held, reset, restored and released", async ({ page }) => {
   await button(page, "Undo").click();
   await confirm(page, "Undo", "billing");
   expect(await offsets()).toBe(before);
-  await button(page, "Release").click();
+  await button(page, "Release the group").click();
   await submit(page, "Release");
   await expect.poll(offsets).not.toBe(before);
 });
@@ -272,6 +280,7 @@ test("strangers, other sites and other host names get nothing", async ({ request
   const status = async (path: string, options = {}) => (await request.fetch(path, options)).status();
   const { paths } = await (await request.get("/openapi.json")).json();
   delete paths["/api/session"];
+  delete paths["/api/session/openid"];
   for (const [path, methods] of Object.entries<object>(paths))
     for (const method in methods) expect(await status(path.replace(/{\w+}/g, "0"), { method, headers: asScript }), path).toBe(401);
   expect(await status("/api/session", { method: "POST", data })).toBe(403);
@@ -317,11 +326,28 @@ test("the overview has traffic, and says what is missing when nodes die", async 
   await expect(row(page, "Brokers", "In service")).toHaveCount(3);
   await expect(row(page, "Quorum", "Leader")).toHaveCount(1);
   await inspect(page, "overview");
+  await cluster.logctl("topics create audit --assignment 1:3");
+  await page.getByRole("link", { name: "Broker 3" }).click();
+  await expect(row(page, "Replicas", "orders-")).toHaveCount(6);
+  await expect(page.getByRole("figure")).toHaveCount(3);
+  await inspect(page, "broker");
+  await button(page, "Disks").click();
+  await expect(rows(page, "Disks")).toContainText("node-3");
+  await button(page, "Settings").click();
+  await expect(row(page, "Settings", /^logcluster.diagnosis.window.ms/)).toContainText("20 s");
+  await page.goto("/");
 
   cluster.processes[2]!.kill("SIGKILL");
   await expect(page.getByRole("alert").first()).toContainText(/broker 3 .*does not respond/);
   await expect(row(page, "Brokers", "No response")).toContainText(hosts[2]!);
   await inspect(page, "killed-node");
+  await button(page, "Move audit-0").first().click();
+  await fill(dialog(page), { "To brokers": "1, 2" });
+  await expect(rows(page, "Preview")).toContainText("1, 31, 2");
+  await submit(page, "Move");
+  await expect
+    .poll(async () => (await (await page.request.get("/api/topics/audit")).json()).data?.partitions[0].inSync.toSorted())
+    .toEqual([1, 2]);
   await page.goto("/topics");
   await expect(row(page, "Topics", "orders")).toContainText("6 under-replicated");
   cluster.processes[1]!.kill("SIGKILL");

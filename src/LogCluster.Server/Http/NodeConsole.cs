@@ -22,7 +22,7 @@ internal static partial class NodeConsole
         config.ConsoleListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
 
     /// <summary>Starts the console. Null if it is off or has failed. The caller disposes it.</summary>
-    public static async Task<ConsoleServer?> StartAsync(BrokerNode node, NodeConfig config)
+    public static async Task<ConsoleServer?> StartAsync(BrokerNode node, NodeConfig config, string version)
     {
         if (AddressOf(config) is not { } address || node.Addresses.Count == 0)
             return null;
@@ -33,7 +33,12 @@ internal static partial class NodeConsole
             if (address.Host.Length == 0 && access.Kind == LoginKind.None)
                 address = address with { Host = "127.0.0.1" };
             var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.ConsoleListener!) with { Address = address };
-            server = new(endpoint, access, [address.Host, .. config.ConsoleHosts]);
+            var name = config.ConsoleName is { Length: > 0 } given ? given : node.ClusterId;
+            server = new(
+                endpoint,
+                access,
+                new(name, $"LogCluster {version}", config.ConsoleReadOnly, [address.Host, .. config.ConsoleHosts])
+            );
             var bound = (address with { Port = await server.StartAsync() }).ToString();
             var log = node.LogOf(LogArea.Node);
             LogConsoleStarted(log, bound);

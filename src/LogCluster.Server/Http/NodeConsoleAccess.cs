@@ -5,8 +5,10 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
+using LogCluster.Security;
 using LogCluster.Security.Sasl;
 using LogCluster.WebConsole.Sessions;
 using Microsoft.Extensions.Logging;
@@ -14,16 +16,18 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Makes the console a client of this node, with the password of each user. So every call meets the same authorizer, quotas and audit log
-/// as that user's other clients. Thread-safe.
+/// Makes the console a client of this node, with the password or token of each user. So every call meets the same authorizer, quotas and
+/// audit log as that user's other clients. Thread-safe.
 /// </summary>
 internal sealed partial class NodeConsoleAccess : IConsoleAccess
 {
+    private const string IssuerKey = "logcluster.console.oidc.issuer";
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PortableNetwork _network = new(new());
     private readonly BrokerNode _node;
     private readonly List<(string Name, PeerAddress Address)> _listeners;
+    private readonly bool _isAnonymous;
 
     /// <summary>
     /// Chooses the listeners through which the console calls. Throws <see cref="BrokerConfigurationException"/> if a browser has no way to
@@ -33,25 +37,37 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
     {
         var security = node.Authentication;
         _node = node;
-        _listeners = [.. node.Addresses.Where(listener => security.PasswordMechanismsOf(listener.Name).Any())];
-        Kind = _listeners.Count > 0 ? LoginKind.Password : LoginKind.None;
-        if (Kind == LoginKind.Password)
-            return;
+        _listeners = [.. node.Addresses];
+        OpenId = OpenIdOf(config);
+        Kind =
+            _listeners.Exists(listener => security.PasswordMechanismsOf(listener.Name).Any()) ? LoginKind.Password
+            : OpenId is null ? LoginKind.None
+            : LoginKind.OpenId;
         // An open listener beside a guarded one is for the nodes, and its anonymous user may be a super user.
-        if (!node.Addresses.All(listener => security.AdmitsStrangers(listener.Name)))
+        _isAnonymous = _listeners.TrueForAll(listener => security.AdmitsStrangers(listener.Name));
+        if (!_isAnonymous && Kind == LoginKind.None)
             throw new BrokerConfigurationException(
-                "This node asks for certificates or tokens, and the console needs a listener with SCRAM or PLAIN. Use logctl console."
+                $"This node asks for certificates or tokens, and the console needs SCRAM, PLAIN or {IssuerKey}. Use logctl console."
             );
+        if (!_isAnonymous && OpenId is not null && _listeners.TrueForAll(listener => security.OAuthOf(listener.Name) is null))
+            throw new BrokerConfigurationException($"{IssuerKey} needs a listener with OAUTHBEARER: the console has no rights of its own.");
+        if (!_isAnonymous)
+            return;
         // Brokers can always reach each other on their own listener; others may advertise addresses outside.
         _listeners =
         [
             .. node.Addresses.OrderByDescending(listener =>
-                listener.Name.Equals(config.InterBrokerListenerName, StringComparison.OrdinalIgnoreCase)
+                listener.Name.Equals(
+                    config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol,
+                    StringComparison.OrdinalIgnoreCase
+                )
             ),
         ];
     }
 
     public LoginKind Kind { get; }
+
+    public OpenIdClient? OpenId { get; }
 
     public async Task<ClusterAccess> OpenAsync(Caller caller, string password)
     {
@@ -68,8 +84,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
             try
             {
                 using var probe = await BrokerConnection.OpenAsync(access, access.Bootstrap[0], CallTimeout);
-                var audit = _node.LogOf(LogArea.Audit);
-                LogConsoleLogin(audit, caller.Principal, caller.Host);
+                Audit(caller.Principal, caller.Host);
                 return access;
             }
             catch (IOException fault)
@@ -81,13 +96,60 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         throw new NoBrokerException(faults);
     }
 
+    public async Task<(string User, ClusterAccess Access)> OpenAsync(OpenIdGrant grant, string host)
+    {
+        if (_isAnonymous)
+        {
+            Audit(Principal.User(grant.DisplayName), host);
+            return (grant.DisplayName, AccessTo(_listeners[0], login: null));
+        }
+
+        var refusals = new List<string>();
+        foreach (var listener in _listeners)
+        {
+            if (_node.Authentication.OAuthOf(listener.Name) is not { } tokens)
+                continue;
+            try
+            {
+                var user = (await tokens.IdentifyAsync(grant.IdToken)).Principal;
+                Audit(user, host);
+                return (user.Name, AccessTo(listener, new(() => grant.IdToken)));
+            }
+            catch (LoginException e)
+            {
+                refusals.Add($"The listener {listener.Name} refuses this login. {e.Message}");
+            }
+        }
+
+        throw new LoginException(string.Join(' ', refusals));
+    }
+
+    public void OnRefusedLogin(PeerAddress peer, string reason) =>
+        _node.Authentication.ReportRefusal(NodeAuthentication.HttpListener, peer, reason);
+
     public string? RefusalOf(Caller caller) =>
-        _node.AccessOf(caller, "console").MayDoMoreElsewhere()
+        _node.AccessOf(_isAnonymous ? Caller.Anonymous(caller.Host) : caller, "console").MayDoMoreElsewhere()
             ? $"ACLs limit {caller.Principal.Name} by host, and the console would call from the node's address. "
                 + "Use logctl console on your machine."
             : null;
 
     public void OnFailure(Exception failure) => NodeConsole.Report(_node, failure);
+
+    private static OpenIdClient? OpenIdOf(NodeConfig config)
+    {
+        if (config.ConsoleOidcIssuer is not { Length: > 0 } issuer)
+            return null;
+        if (!Uri.TryCreate(issuer, UriKind.Absolute, out var address) || address.Scheme is not ("https" or "http"))
+            throw new BrokerConfigurationException($"{IssuerKey} must begin with https: or http:.");
+        OpenSsl.Require();
+        return new(new(issuer, config.ConsoleOidcClientId!, config.ConsoleOidcClientSecret, config.ConsoleOidcScopes), TimeProvider.System);
+    }
+
+    private void Audit(Principal user, string host)
+    {
+        var audit = _node.LogOf(LogArea.Audit);
+        LogConsoleLogin(audit, user, host);
+    }
 
     private ClusterAccess AccessTo((string Name, PeerAddress Address) listener, SaslLogin? login) =>
         new(

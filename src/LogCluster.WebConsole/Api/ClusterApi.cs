@@ -29,9 +29,11 @@ internal static class ClusterApi
             check.IsHealthy,
             !check.IsHealthy
                 && check.Problems.All(problem => problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial()),
-            check.IsHealthy ? [FindingText.Of(check.Summary)] : [.. check.Problems.Select(FindingText.Of)],
-            [.. check.Warnings.Select(FindingText.Of)]
+            check.IsHealthy ? [RowOf(check.Summary)] : [.. check.Problems.Select(RowOf)],
+            [.. check.Warnings.Select(RowOf)]
         );
+
+    private static FindingRow RowOf(Finding? finding) => new(FindingText.Of(finding), Remedies.Of(finding));
 
     private static Task<View<NodeList>> NodesAsync(Session session) => session.ViewAsync("nodes", async admin =>
         {
@@ -66,9 +68,9 @@ internal static class ClusterApi
             )),
         ];
 
-    private static Task<View<TrafficPoint[]>> TrafficAsync(Session session, int minutes = 15) =>
-        session.ViewAsync($"traffic {minutes}", async admin =>
-            PointsOf(await admin.Nodes.TrafficAsync(Math.Max(0, admin.WallClockMs() - (minutes * 60_000L))))
+    private static Task<View<TrafficPoint[]>> TrafficAsync(Session session, int? broker, int minutes = 15) =>
+        session.ViewAsync($"traffic {minutes} {broker}", async admin =>
+            PointsOf(await admin.Nodes.TrafficAsync(Math.Max(0, admin.WallClockMs() - (minutes * 60_000L)), broker))
         );
 
     internal static TrafficPoint[] PointsOf(List<TrafficReport> brokers)
@@ -105,7 +107,9 @@ internal static class ClusterApi
 }
 
 /// <summary>The result of one health check. It is denied if the user lacks the rights to make it.</summary>
-public sealed record CheckRow(string Area, bool IsHealthy, bool IsDenied, string[] Details, string[] Warnings);
+public sealed record CheckRow(string Area, bool IsHealthy, bool IsDenied, FindingRow[] Details, FindingRow[] Warnings);
+
+public sealed record FindingRow(string Text, Remedy[] Remedies);
 
 /// <summary>The brokers and the voters of the quorum. There are no voters while no controller leads.</summary>
 public sealed record NodeList(BrokerRow[] Brokers, VoterRow[] Voters);

@@ -10,19 +10,13 @@ namespace LogCluster.WebConsole.Api;
 /// </summary>
 internal static class ConsoleApi
 {
-    public static void Map(WebApplication app, SessionTable sessions)
+    public static void Map(WebApplication app, SessionTable sessions, ConsoleSettings settings)
     {
         var api = app.MapGroup("/api").WithTags("console");
-        api.MapGet("/session", async (HttpRequest request) =>
-                new LoginState(sessions.Access.Kind, (await sessions.FindAsync(request.HttpContext))?.User)
-            )
-            .WithSummary("Returns the user of this session.");
-        api.MapPost("/session", (HttpRequest request, Credentials body) =>
-                sessions.LogInAsync(request.HttpContext, body.User, body.Password)
-            )
-            .WithSummary("Logs in, and sets a cookie.");
-        api.MapDelete("/session", (HttpRequest request) => sessions.LogOut(request.HttpContext)).WithSummary("Logs out.");
+        new SessionApi(sessions, settings).Map(api);
         ClusterApi.Map(api);
+        BrokerApi.Map(api);
+        PartitionApi.Map(api);
         TopicListApi.Map(api);
         TopicApi.Map(api);
         RecordApi.Map(api);
@@ -35,11 +29,14 @@ internal static class ConsoleApi
     }
 }
 
-/// <summary>How the console logs in, and the user of this session; null before the login.</summary>
-public sealed record LoginState(LoginKind Kind, string? User);
+/// <summary>Marks a call to which one of the checks before all handlers does not apply.</summary>
+internal enum Exemption
+{
+    NeedsNoLogin,
 
-/// <summary>The user and password of a login. A token is a password with an empty user.</summary>
-public sealed record Credentials(string User, string Password);
+    /// <summary>A read-only console allows it, although it is no GET.</summary>
+    ChangesNothing,
+}
 
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
@@ -51,6 +48,7 @@ public sealed record Credentials(string User, string Password);
 [JsonSerializable(typeof(ConfigEdit))]
 [JsonSerializable(typeof(Credentials))]
 [JsonSerializable(typeof(DeadLetterRow[]))]
+[JsonSerializable(typeof(ElectionPlan))]
 [JsonSerializable(typeof(LoginState))]
 [JsonSerializable(typeof(Outcome))]
 [JsonSerializable(typeof(MovePlan))]
@@ -79,4 +77,9 @@ public sealed record Credentials(string User, string Password);
 [JsonSerializable(typeof(View<TransactionRow[]>))]
 [JsonSerializable(typeof(View<UserRow[]>))]
 [JsonSerializable(typeof(View<string[]>))]
+[JsonSerializable(typeof(View<BrokerDetails>))]
+[JsonSerializable(typeof(View<RatePoint[]>))]
+[JsonSerializable(typeof(View<WaitingLetters[]>))]
+[JsonSerializable(typeof(ProviderPage))]
+[JsonSerializable(typeof(ProviderResponse))]
 internal sealed partial class ApiJson : JsonSerializerContext;

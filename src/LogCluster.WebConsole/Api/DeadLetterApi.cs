@@ -1,5 +1,8 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Operations;
+using LogCluster.Admin.Topics;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -9,16 +12,47 @@ internal static class DeadLetterApi
 {
     private const int KindsMax = 500;
 
+    /// <summary>The overview reads at most so much of all dead-letter topics together.</summary>
+    private const int OverviewBytesMax = 32 << 20;
+
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/dead-letters", TopicsAsync).WithSummary("The dead-letter topics.");
+        api.MapGet("/waiting-dead-letters", WaitingAsync).WithSummary("The topics in which dead letters wait, or may wait.");
         api.MapGet("/dead-letters/{topic}", CountAsync).WithSummary("Counts by origin, group and reason: the 500 largest.");
-        api.MapGet("/dead-letters/{topic}/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of a selection.");
+        api.MapGet("/dead-letters/{topic}/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of a selection, or of one offset.");
         api.MapPost("/dead-letters/{topic}/redrive", RedriveAsync).WithSummary("Sends the same selection back, each once.");
     }
 
     private static Task<View<string[]>> TopicsAsync(Session session) =>
         session.ViewAsync("dead-letters", async admin => (await new DeadLetterClient(admin).FindTopicsAsync()).ToArray());
+
+    private static Task<View<WaitingLetters[]>> WaitingAsync(Session session) => session.ViewAsync("waiting dead letters", async admin =>
+        {
+            var topics = (await admin.Cluster.DescribeAsync(await new DeadLetterClient(admin).FindTopicsAsync())).Topics.Values;
+            var (silent, rows) = (await admin.Cluster.FindSilentAsync(), new List<WaitingLetters>());
+            foreach (var topic in topics)
+                rows.Add(
+                    topic.CountOffline(silent) > 0
+                        ? new(topic.Name, 0, IsComplete: false)
+                        : await WaitingInAsync(admin, topic.Name, OverviewBytesMax / topics.Count)
+                );
+            return rows.Where(row => row.Count > 0 || !row.IsComplete).OrderByDescending(row => row.Count).ToArray();
+        });
+
+    private static async Task<WaitingLetters> WaitingInAsync(AdminClient admin, string topic, long bytesMax)
+    {
+        try
+        {
+            var (count, isComplete) = await new DeadLetterClient(admin).CountWaitingAsync(topic, bytesMax);
+            return new(topic, count, isComplete);
+        }
+        catch (AdminException)
+        {
+            // One topic that the user may not read must not hide the others. Its own page says what is wrong.
+            return new(topic, 0, IsComplete: false);
+        }
+    }
 
     private static Task<DeadLetterRow[]> CountAsync(
         Session session,
@@ -54,11 +88,13 @@ internal static class DeadLetterApi
         string? group,
         string? reason,
         string? target,
+        int? partition,
+        long? offset,
         CancellationToken aborted
     ) =>
         session.CallAsync(async admin =>
         {
-            using var redrive = new Redrive(admin, new(topic, new(origin, group, reason)), target);
+            using var redrive = new Redrive(admin, QueryOf(topic, new(origin, group, reason), partition, offset), target);
             var plan = await redrive.PlanAsync(aborted);
             return Preview.Of(plan.Warnings) with { IsReady = plan.Open.Count > 0, DeadLetters = RowsOf(plan.Open) };
         });
@@ -70,13 +106,27 @@ internal static class DeadLetterApi
         string? group,
         string? reason,
         string? target,
+        int? partition,
+        long? offset,
         CancellationToken aborted
     ) =>
         session.ChangeAsync(async admin =>
         {
-            using var redrive = new Redrive(admin, new(topic, new(origin, group, reason)), target);
-            return $"Sent {await redrive.ApplyAsync(await redrive.PlanAsync(aborted), _ => { }, aborted)} records.";
+            using var redrive = new Redrive(admin, QueryOf(topic, new(origin, group, reason), partition, offset), target);
+            var count = await redrive.ApplyAsync(await redrive.PlanAsync(aborted), _ => { }, aborted);
+            return $"Sent {Units.Count(count, "record")}.";
         });
+
+    private static DeadLetterQuery QueryOf(string topic, DeadLetterFilter filter, int? partition, long? offset) =>
+        (partition, offset) switch
+        {
+            (_, null) => new(topic, filter, partition),
+            (not null, long at and >= 0) => new(topic, filter, partition, new OffsetPosition.At(at), new OffsetPosition.At(at + 1)),
+            _ => throw Input.BadRequest("One dead letter needs a partition, and an offset from 0 on."),
+        };
 }
 
 public sealed record DeadLetterRow(string? Origin, string? Group, string? Reason, long Count, long Redriven, long Waiting, long LastMs);
+
+/// <summary>The dead letters of a topic that no redrive has sent back. If the count is not complete, there may be more.</summary>
+public sealed record WaitingLetters(string Topic, long Count, bool IsComplete);

@@ -21,6 +21,8 @@ internal static class GroupApi
         api.MapGet("/group/history", HistoryAsync).WithSummary("Resets, deletions and the last commits, oldest first.");
         api.MapGet("/group/reset", PlanResetAsync).WithSummary("Previews a reset.");
         api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or held.");
+        api.MapGet("/group/skip", PlanSkipAsync).WithSummary("Previews a skip of the next record in a partition.");
+        api.MapPost("/group/skip", SkipAsync).WithSummary("Skips the next record, which must have this offset. A running group pauses.");
         api.MapGet("/group/undo", PlanUndoAsync).WithSummary("Previews an undo of the last reset or deletion.");
         api.MapPost("/group/undo", UndoAsync).WithSummary("Takes back the last change, which must have this time.");
         api.MapGet("/group/hold", PlanHoldAsync).WithSummary("Previews a hold, or a release if isHeld is false.");
@@ -87,7 +89,8 @@ internal static class GroupApi
             diagnosed.Verdict.Condition,
             diagnosed.Verdict.IsProblem,
             text.Sentence,
-            text.Next
+            text.Next,
+            Remedies.Of(diagnosed.Verdict, diagnosed.Transaction?.TransactionalId)
         );
     }
 
@@ -99,10 +102,10 @@ internal static class GroupApi
     private static ChangeRow RowOf(OffsetChange change) =>
         new(change.TimeMs, change.Kind, change.Caller, [.. change.Moves.Select(Move.Of)]);
 
-    private static Task<Preview> PlanResetAsync(Session session, string name, string topic, string to) =>
+    private static Task<Preview> PlanResetAsync(Session session, string name, string topic, int? partition, string to) =>
         session.CallAsync(async admin =>
         {
-            var plan = await new OffsetReset(admin, name).PlanAsync((await admin.Cluster.RequireTopicAsync(topic)).Ids, Input.Position(to));
+            var plan = await new OffsetReset(admin, name).PlanAsync(await admin.SelectAsync(topic, partition), Input.Position(to));
             return Preview.Of(plan.Warnings, plan.Moves);
         });
 
@@ -112,6 +115,38 @@ internal static class GroupApi
             var reset = new OffsetReset(admin, name);
             await reset.ApplyAsync(await reset.PlanAsync(body.Targets()));
             return $"Moved the offsets of {name}.";
+        });
+
+    private static Task<Preview> PlanSkipAsync(
+        Session session,
+        string name,
+        string topic,
+        int partition,
+        string? deadLetters,
+        CancellationToken aborted
+    ) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await new HeldSkip(admin, name, new(topic, partition), deadLetters).PlanAsync(offset: null, aborted);
+            return Preview.Of(plan.Warnings, plan.Skip.Offsets.Moves) with { Record = RecordApi.ListedRowOf(plan.Skip.Record) };
+        });
+
+    private static Task<Outcome> SkipAsync(
+        Session session,
+        string name,
+        string topic,
+        int partition,
+        long offset,
+        string? deadLetters,
+        CancellationToken aborted
+    ) =>
+        session.ChangeAsync(async admin =>
+        {
+            var skip = new HeldSkip(admin, name, new(topic, partition), deadLetters);
+            var plan = await skip.PlanAsync(offset, aborted);
+            await skip.ApplyAsync(plan);
+            var staysHeld = plan.Hold is null && await admin.Notes.FetchAsync(name) is { IsHeld: true };
+            return $"Skipped offset {offset} of {topic}-{partition}.{(staysHeld ? $" {name} stays held until you release it." : "")}";
         });
 
     private static Task<Preview> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
@@ -159,7 +194,8 @@ public sealed record GroupRow(
     Condition Condition,
     bool IsProblem,
     string Verdict,
-    string? NextCommand
+    string? NextCommand,
+    Remedy[] Remedies
 );
 
 /// <summary>The page of one group. On Apache Kafka, IsHeld is null and there is no past.</summary>

@@ -12,5 +12,12 @@ internal static class Input
     public static OffsetPosition Position(string text) =>
         PositionText.TryParse(text.Trim()) ?? throw BadRequest($"'{text}' is not a position. Use {PositionText.Help}.");
 
+    /// <summary>Returns one partition of a topic, or all of them for null.</summary>
+    public static async Task<List<TopicPartition>> SelectAsync(this AdminClient admin, string topic, int? partition)
+    {
+        var info = await admin.Cluster.RequireTopicAsync(topic);
+        return partition is { } only ? [info.RequirePartition(only)] : info.Ids;
+    }
+
     public static long WallClockMs(this AdminClient admin) => admin.Cluster.Time.WallClockMs();
 }

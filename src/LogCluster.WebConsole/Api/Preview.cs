@@ -8,7 +8,17 @@ namespace LogCluster.WebConsole.Api;
 /// <param name="Moves">The offsets that would move; empty for operations that move none.</param>
 /// <param name="DeadLetters">The dead letters that a redrive would send.</param>
 /// <param name="TimeMs">The time of the change that an undo would take back.</param>
-public sealed record Preview(string[] Warnings, bool IsReady, Move[] Moves, DeadLetterRow[]? DeadLetters = null, long? TimeMs = null)
+/// <param name="Changes">Other things that would change.</param>
+/// <param name="Record">The record that a group would skip.</param>
+public sealed record Preview(
+    string[] Warnings,
+    bool IsReady,
+    Move[] Moves,
+    DeadLetterRow[]? DeadLetters = null,
+    long? TimeMs = null,
+    Difference[]? Changes = null,
+    RecordRow? Record = null
+)
 {
     internal static Preview Of(IReadOnlyList<PlanWarning> warnings, params IEnumerable<OffsetMove> moves) =>
         new(
@@ -40,3 +50,6 @@ public sealed record Move(string Topic, int Partition, long? From, long? To)
 {
     internal static Move Of(OffsetMove move) => new(move.Partition.Topic, move.Partition.Partition, move.From, move.To);
 }
+
+/// <summary>Something before and after a change, in words.</summary>
+public sealed record Difference(string Subject, string? Now, string? After);

@@ -1,5 +1,9 @@
+using System.Buffers;
 using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
 using LogCluster.Admin;
+using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
@@ -15,14 +19,18 @@ internal static class RecordApi
     private const int ShownBytesMax = 1 << 20;
     private const int HeadersMax = 200;
     private const int HeaderBytesMax = 16 << 10;
+    private static int ExportChunkBytes => Knob.Of(64 << 10);
 
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapPost("/topics/{topic}/search", SearchAsync).WithSummary("Reads for about a second. Pass the cursor back to go on.");
+        api.MapPost("/topics/{topic}/search", SearchAsync)
+            .WithMetadata(Exemption.ChangesNothing)
+            .WithSummary("Reads for about a second. Pass the cursor back to go on.");
         api.MapGet("/topics/{topic}/records/{partition}/{offset}", ReadAsync).WithSummary("One record, up to a megabyte of it.");
         api.MapGet("/topics/{topic}/records/{partition}/{offset}/trace", TraceAsync).WithSummary("The steps of logctl trace.");
         api.MapPost("/topics/{topic}/records/{partition}/{offset}/copies", CopyAsync)
             .WithSummary("Sends the same bytes again, to any topic.");
+        api.MapGet("/topics/{topic}/export", ExportAsync).WithSummary("The committed records of a search, as logctl's JSON lines.");
         api.MapPost("/topics/{topic}/records", ProduceAsync).WithSummary("Produces one record with acks=all.");
     }
 
@@ -40,16 +48,58 @@ internal static class RecordApi
                 var from = await admin.Records.ResolveAsync(start, reachable.FindAll(id => !cursor.ContainsKey(id.Partition)));
                 foreach (var id in reachable.Where(id => cursor.ContainsKey(id.Partition)))
                     from[id] = cursor[id.Partition];
-                var page = await RecordPage.ReadAsync(admin, from, FilterOf(body), body.StaysAtEnd, aborted);
-                foreach (var (id, offset) in page.Next)
+                var (rows, next, readCount, leftCount) = body.GoesBack
+                    ? await EarlierPage.ReadAsync(admin, from, body.Text is "" ? null : FilterOf(body), ListedRowOf, aborted)
+                    : Listed(await RecordPage.ReadAsync(admin, from, FilterOf(body), body.StaysAtEnd, aborted));
+                foreach (var (id, offset) in next)
                     cursor[id.Partition] = offset;
-                return new RecordList(
-                    [.. page.Records.Select(record => RowOf(record, ListedBytesMax, headersMax: 0))],
-                    cursor,
-                    page.ReadCount,
-                    page.LeftCount
-                );
+                return new RecordList([.. rows], cursor, readCount, leftCount);
             }));
+
+    private static (List<RecordRow>, SortedDictionary<TopicPartition, long>, long, long) Listed(RecordPage page) =>
+        (page.Records.ConvertAll(ListedRowOf), page.Next, page.ReadCount, page.LeftCount);
+
+    internal static RecordRow ListedRowOf(ConsumedRecord record) => RowOf(record, ListedBytesMax, headersMax: 0);
+
+    /// <summary>A failure after the first chunk aborts the connection, so that no browser takes a part for the whole.</summary>
+    private static async Task ExportAsync(
+        Session session,
+        HttpResponse response,
+        string topic,
+        int? partition,
+        CancellationToken aborted,
+        string from = "earliest",
+        string text = "",
+        string place = "anywhere",
+        int count = int.MaxValue
+    ) =>
+        await session.CallAsync(async admin =>
+        {
+            var filter = FilterOf(new(Text: text, In: place));
+            var partitions = await admin.SelectAsync(topic, partition);
+            var fetcher = await admin.Records.OpenAsync(partitions);
+            foreach (var (id, offset) in await admin.Records.ResolveAsync(Input.Position(from), partitions, isCommittedOnly: true))
+                fetcher.Positions[id] = Math.Max(fetcher.Positions[id], Math.Min(offset, fetcher.Ends[id]));
+            (response.ContentType, response.Headers.ContentDisposition) = ("application/jsonl", $"attachment; filename={topic}.jsonl");
+            var chunk = new ArrayBufferWriter<byte>();
+            await foreach (var record in fetcher.ReadAsync(aborted).Where(filter.Matches).Take(count))
+            {
+                WriteLine(chunk, record);
+                if (chunk.WrittenCount < ExportChunkBytes)
+                    continue;
+                await response.BodyWriter.WriteAsync(chunk.WrittenMemory, aborted);
+                chunk.ResetWrittenCount();
+            }
+
+            return await response.BodyWriter.WriteAsync(chunk.WrittenMemory, aborted);
+        });
+
+    private static void WriteLine(ArrayBufferWriter<byte> chunk, ConsumedRecord record)
+    {
+        using (var json = new Utf8JsonWriter(chunk, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
+            RecordJson.Write(json, record, BytesInJson.TextIfPossible);
+        chunk.Write("\n"u8);
+    }
 
     private static RecordFilter FilterOf(RecordQuery query) =>
         (query.In, query.Text.Split('=', 2)) switch
@@ -159,7 +209,8 @@ internal static class RecordApi
             [.. shown.Headers.Select(header => new Header(header.Key, header.Value))],
             record.SizeBytes,
             shown.SizeBytes == record.SizeBytes,
-            record.Producer is { IsTransactional: true }
+            record.Producer is { IsTransactional: true },
+            DeadLetter.Of(shown).Topic
         );
     }
 
@@ -173,12 +224,14 @@ public sealed record RecordQuery(
     string Text = "",
     string In = "anywhere",
     bool StaysAtEnd = false,
-    Dictionary<int, long>? Cursor = null
+    Dictionary<int, long>? Cursor = null,
+    bool GoesBack = false
 );
 
 /// <summary>One step of a search. Its records have only their first bytes, and no headers.</summary>
 public sealed record RecordList(RecordRow[] Records, Dictionary<int, long> Cursor, long ReadCount, long LeftCount);
 
+/// <summary>One record. A dead letter has the topic that its headers name as its origin.</summary>
 public sealed record RecordRow(
     int Partition,
     long Offset,
@@ -188,7 +241,8 @@ public sealed record RecordRow(
     Header[] Headers,
     int SizeBytes,
     bool IsWhole,
-    bool IsTransactional
+    bool IsTransactional,
+    string? Origin
 );
 
 public sealed record Header(string Name, byte[]? Value);

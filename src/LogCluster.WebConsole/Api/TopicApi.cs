@@ -1,3 +1,4 @@
+using LogCluster.Admin;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Search;
@@ -8,13 +9,14 @@ namespace LogCluster.WebConsole.Api;
 /// <summary>Creates, describes, configures, trims and deletes one topic.</summary>
 internal static class TopicApi
 {
-    /// <summary>The source that DescribeConfigs reports for a topic's own setting: DYNAMIC_TOPIC_CONFIG.</summary>
-    private const sbyte OwnSource = 1;
+    private const int RatePoints = 30;
+    private const int RateMinutesMax = 366 * 24 * 60;
 
     public static void Map(RouteGroupBuilder api)
     {
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
+        api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records a second in the last minutes, by their timestamps.");
         api.MapGet("/topics/{topic}/config", ConfigAsync).WithSummary("The settings of a topic, with their meanings.");
         api.MapGet("/topics/{topic}/config/change", PlanConfigAsync).WithSummary("Previews the change of a key.");
         api.MapPost("/topics/{topic}/config", ConfigureAsync).WithSummary("Sets a key. A null value restores its default.");
@@ -28,7 +30,12 @@ internal static class TopicApi
     private static Task<Outcome> CreateAsync(Session session, NewTopic body) =>
         session.ChangeAsync(async admin =>
         {
-            await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, body.Config ?? []);
+            var config = body.Config?.ToDictionary(
+                one => one.Key,
+                one => Units.ParseSetting(one.Key, one.Value ?? ""),
+                StringComparer.Ordinal
+            );
+            await admin.Topics.CreateAsync(body.Name, body.Partitions, body.Replicas, config ?? []);
             return $"Created {body.Name}.";
         });
 
@@ -55,16 +62,27 @@ internal static class TopicApi
     }
 
     private static Task<View<ConfigRow[]>> ConfigAsync(Session session, string topic) =>
-        session.ViewAsync($"config {topic}", async admin =>
-            (await admin.Configs.DescribeAsync(ResourceName.Topic(topic), withDocumentation: true))
-                .Select(key => new ConfigRow(key.Name, key.Value, key.ConfigSource == OwnSource, key.Documentation))
-                .ToArray()
-        );
+        session.ViewAsync($"config {topic}", admin => ConfigRow.ReadAsync(admin, ResourceName.Topic(topic)));
+
+    private static Task<View<RatePoint[]>> TrafficAsync(Session session, string topic, int minutes = 15) =>
+        session.ViewAsync($"growth {minutes} {topic}", async admin =>
+        {
+            var (wallClockMs, stepMs) = (admin.WallClockMs(), Math.Clamp(minutes, 1, RateMinutesMax) * 60_000L / RatePoints);
+            var timesMs = Enumerable.Range(-RatePoints, RatePoints + 1).Select(step => wallClockMs + (step * stepMs)).ToList();
+            var counts = await TopicGrowth.CountAsync(admin, await admin.Cluster.RequireTopicAsync(topic), timesMs);
+            return counts.Select((count, step) => new RatePoint(timesMs[step + 1], count * 1000.0 / stepMs)).ToArray();
+        });
 
     private static Task<Preview> PlanConfigAsync(Session session, string topic, string key, string? value) =>
         session.CallAsync(async admin =>
-            Preview.Of((await new SettingsChange(admin, ResourceName.Topic(topic)).PlanAsync([ChangeOf(key, value)])).Warnings)
-        );
+        {
+            var (resource, change) = (ResourceName.Topic(topic), ChangeOf(key, value));
+            var now = await admin.Configs.ReadAsync(resource, key);
+            return Preview.Of((await new SettingsChange(admin, resource).PlanAsync([change])).Warnings) with
+            {
+                Changes = [new(key, Units.ShowSetting(key, now), Units.ShowSetting(key, change.Value) ?? "the default")],
+            };
+        });
 
     private static Task<Outcome> ConfigureAsync(Session session, string topic, ConfigEdit body) =>
         session.ChangeAsync(async admin =>
@@ -74,7 +92,7 @@ internal static class TopicApi
         });
 
     private static ConfigChange ChangeOf(string key, string? value) =>
-        new(key, value is null ? ConfigChange.DeleteOperation : ConfigChange.SetOperation, value);
+        value is null ? new(key, ConfigChange.DeleteOperation, null) : new(key, ConfigChange.SetOperation, Units.ParseSetting(key, value));
 
     private static Task<Preview> PlanTrimAsync(Session session, string topic, string to) =>
         session.CallAsync(async admin =>
@@ -126,6 +144,27 @@ public sealed record PartitionRow(
     long? Bytes
 );
 
-public sealed record ConfigRow(string Key, string? Value, bool IsOwn, string? Meaning);
+public sealed record RatePoint(long AtMs, double RecordsPerSecond);
+
+/// <summary>One setting. Shown is its value for people, such as 7 days.</summary>
+public sealed record ConfigRow(string Key, string? Value, string? Shown, bool IsOwn, string? Meaning)
+{
+    /// <summary>DYNAMIC_TOPIC_CONFIG in DescribeConfigs.</summary>
+    private const sbyte TopicSource = 1;
+
+    /// <summary>DEFAULT_CONFIG in DescribeConfigs.</summary>
+    private const sbyte DefaultSource = 5;
+
+    internal static async Task<ConfigRow[]> ReadAsync(AdminClient admin, ResourceName resource) =>
+        [
+            .. (await admin.Configs.DescribeAsync(resource, withDocumentation: true)).Select(key => new ConfigRow(
+                key.Name,
+                key.Value,
+                Units.ShowSetting(key.Name, key.Value),
+                resource.IsBroker ? key.ConfigSource != DefaultSource : key.ConfigSource == TopicSource,
+                key.Documentation
+            )),
+        ];
+}
 
 public sealed record ConfigEdit(string Key, string? Value);

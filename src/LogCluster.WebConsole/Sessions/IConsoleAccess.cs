@@ -1,5 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Security;
 
 namespace LogCluster.WebConsole.Sessions;
 
@@ -10,8 +12,17 @@ public interface IConsoleAccess
 {
     LoginKind Kind { get; }
 
+    /// <summary>The provider through which users may log in; null for none.</summary>
+    OpenIdClient? OpenId => null;
+
     /// <summary>Called after a login. Throws <see cref="AdminException"/> if the cluster cannot be reached.</summary>
     Task<ClusterAccess> OpenAsync(Caller caller, string password);
+
+    /// <summary>Called after a login at the provider. Throws <see cref="LoginException"/> if the cluster refuses the token.</summary>
+    Task<(string User, ClusterAccess Access)> OpenAsync(OpenIdGrant grant, string host) => throw new NotSupportedException();
+
+    /// <summary>Reports that a login at the provider has failed.</summary>
+    void OnRefusedLogin(PeerAddress peer, string reason) { }
 
     /// <summary>Asked for each call. Returns a sentence if the user may not use the console from there, and otherwise null.</summary>
     string? RefusalOf(Caller caller) => null;
@@ -28,6 +39,9 @@ public enum LoginKind
 
     /// <summary>The part after the # in the address that <c>logctl console</c> prints.</summary>
     Token,
+
+    /// <summary>Only the provider of OpenID Connect asks for one.</summary>
+    OpenId,
 }
 
 /// <summary>Ends a call with this HTTP status and one plain sentence.</summary>

@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Security;
 
 namespace LogCluster.WebConsole.Sessions;
 
@@ -26,6 +27,9 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     private bool _isDisposed;
 
     public string User => user;
+
+    /// <summary>The login at a provider, with which the session ends; null for other logins.</summary>
+    public OpenIdGrant? Grant { get; init; }
 
     public TimeSpan Age => access.Time.GetElapsedTime(_createdAt);
 

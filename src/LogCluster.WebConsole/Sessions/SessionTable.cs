@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Http;
+using LogCluster.Security;
 
 namespace LogCluster.WebConsole.Sessions;
 
@@ -15,6 +16,7 @@ internal sealed class SessionTable : IDisposable
     private static readonly TimeSpan IdleMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan AgeMax = TimeSpan.FromHours(12);
     private static readonly TimeSpan SweepInterval = TimeSpan.FromSeconds(15);
+    private static readonly SecretCookie Cookie = new("logcluster");
 
     private readonly ConcurrentDictionary<string, Session> _sessions = new(StringComparer.Ordinal);
     private readonly ReadThrottle _throttle;
@@ -34,7 +36,15 @@ internal sealed class SessionTable : IDisposable
     /// </summary>
     public async Task<Session?> FindAsync(HttpContext context)
     {
-        if (_sessions.TryGetValue(SecretOf(context), out var session) || Access.Kind != LoginKind.None)
+        var session = _sessions.GetValueOrDefault(SecretOf(context));
+        var isAlive = session?.Grant is null || await session.Grant.KeepAliveAsync();
+        if (!isAlive)
+        {
+            LogOut(context);
+            return null;
+        }
+
+        if (session is not null || Access.Kind != LoginKind.None)
             return session;
         return _sessions.GetOrAdd("", await OpenAsync(Caller.Anonymous(HttpCaller.PeerOf(context).Host), ""));
     }
@@ -42,8 +52,8 @@ internal sealed class SessionTable : IDisposable
     /// <summary>Sets the cookie of a new session. Throws <see cref="RefusedException"/>.</summary>
     public async Task LogInAsync(HttpContext context, string user, string password)
     {
-        if (Access.Kind == LoginKind.None)
-            throw new RefusedException(StatusCodes.Status400BadRequest, "This cluster has no logins.");
+        if (Access.Kind is LoginKind.None or LoginKind.OpenId)
+            throw new RefusedException(StatusCodes.Status400BadRequest, "This console takes no passwords.");
         var isToken = Access.Kind == LoginKind.Token;
         var isAccepted = await HttpCaller.LogInAsync(context, isToken ? "" : user, password);
         if (!isAccepted)
@@ -51,7 +61,18 @@ internal sealed class SessionTable : IDisposable
                 StatusCodes.Status401Unauthorized,
                 isToken ? "The token is wrong." : "The user is unknown, or the password is wrong."
             );
-        var session = await OpenAsync(HttpCaller.Of(context), password);
+        Add(context, await OpenAsync(HttpCaller.Of(context), password));
+    }
+
+    /// <summary>Sets the cookie of a new session for a login at the provider.</summary>
+    public async Task LogInAsync(HttpContext context, OpenIdGrant grant)
+    {
+        var (user, access) = await Access.OpenAsync(grant, HttpCaller.PeerOf(context).Host);
+        Add(context, new(user, access with { Throttle = _throttle }) { Grant = grant });
+    }
+
+    private void Add(HttpContext context, Session session)
+    {
         LogOut(context);
         foreach (
             var (surplus, _) in _sessions
@@ -60,21 +81,7 @@ internal sealed class SessionTable : IDisposable
                 .Skip(SessionsPerUserMax - 1)
         )
             End(surplus);
-        // A version 4 UUID has 122 bits from the system's secure source, and needs no OpenSSL.
-        var secret = $"{Guid.NewGuid():N}";
-        _sessions[secret] = session;
-        var isSecure = context.Request.IsHttps || context.Request.Headers.Origin.ToString().StartsWith("https:", StringComparison.Ordinal);
-        context.Response.Cookies.Append(
-            CookieOf(context),
-            secret,
-            new()
-            {
-                HttpOnly = true,
-                SameSite = SameSiteMode.Strict,
-                Secure = isSecure,
-                Path = "/api",
-            }
-        );
+        _sessions[Cookie.Issue(context)] = session;
     }
 
     public void LogOut(HttpContext context) => End(SecretOf(context));
@@ -82,10 +89,7 @@ internal sealed class SessionTable : IDisposable
     private async Task<Session> OpenAsync(Caller caller, string password) =>
         new(caller.Principal.Name, await Access.OpenAsync(caller, password) with { Throttle = _throttle });
 
-    /// <summary>Browsers share cookies between the ports of a host.</summary>
-    private static string CookieOf(HttpContext context) => $"logcluster{context.Request.Host.Port}";
-
-    private string SecretOf(HttpContext context) => Access.Kind == LoginKind.None ? "" : context.Request.Cookies[CookieOf(context)] ?? "";
+    private string SecretOf(HttpContext context) => Access.Kind == LoginKind.None ? "" : Cookie.Read(context) ?? "";
 
     private void Sweep()
     {

@@ -173,6 +173,16 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Failures/StalledDiskTests.cs", ["log.dir.failure.timeout.ms"]),
         ("LogCluster.Broker.Tests/Metrics/ClusterMetricsTests.cs", ["logcluster.metrics.groups.max"]),
         ("LogCluster.Interop.Tests/Nodes/ConfigurationTests.cs", ["logcluster.log.format"]),
+        ("console/open.spec.ts", ["logcluster.console.name", "logcluster.console.read.only"]),
+        (
+            "LogCluster.Server.Tests/Authentication/OpenIdTests.cs",
+            [
+                "logcluster.console.oidc.issuer",
+                "logcluster.console.oidc.client.id",
+                "logcluster.console.oidc.client.secret",
+                "logcluster.console.oidc.scopes",
+            ]
+        ),
         ("console/cluster.ts", ["logcluster.console.listener", "logcluster.console.hosts"]),
         ("LogCluster.Interop.Tests/Nodes/HttpTests.cs", ["logcluster.http.listener", "logcluster.metrics.topics.max"]),
         ("LogCluster.Server.Tests/Metrics/OtlpTests.cs", ["logcluster.otlp.endpoint", "logcluster.otlp.interval.ms"]),

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using LogCluster.Cli.Tests.Support;
 
@@ -245,6 +246,77 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
             "Nothing was deleted",
             await _console.RefusalAsync(HttpMethod.Post, "acls/deletions", filter),
             StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
+    public async Task A_skip_has_the_same_warnings_and_takes_only_the_record_of_its_preview()
+    {
+        var name = await NewGroupAsync();
+        var path = $"group/skip?name={name}&topic={name}&partition=0";
+        Assert.Equal(["0 4 5"], Moves((await BothWarnAsync("skips 1 record", $"offsets skip {name} {name}:0", path)).Preview));
+
+        await _console.CallAsync(HttpMethod.Post, $"{path}&offset=4");
+
+        Assert.Contains("is at offset 5", await _console.RefusalAsync(HttpMethod.Post, $"{path}&offset=4"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task An_export_has_the_lines_of_consume()
+    {
+        var name = await live.NewTopicAsync(partitions: 1);
+        await Logctl.LinesAsync($"produce {name} --header a=b", string.Join('\n', Enumerable.Range(0, 2_000).Select(n => $"<é{n}>")));
+        await Logctl.LinesAsync($"topics trim {name} --to 3 --execute");
+
+        Assert.Equal(
+            (await Logctl.RunAsync($"consume {name} -o jsonl")).Output,
+            await _console.CallAsync(HttpMethod.Get, $"topics/{name}/export?from=0")
+        );
+        Assert.Equal("177", Columns(await _console.GetAsync($"topics/{name}/export?from=100&text=77&count=1"), "offset"));
+    }
+
+    [Theory]
+    [InlineData("", 300)]
+    [InlineData("77", 12_000)]
+    public async Task Pages_backwards_have_each_match_once(string text, int count)
+    {
+        var name = await live.NewTopicAsync(partitions: 3);
+        var values = Enumerable.Range(0, count).Select(n => $"{n}").ToList();
+        await Logctl.LinesAsync($"produce {name} --key-separator :", string.Join('\n', values.Select(value => $"{value}:{value}")));
+        var found = new List<string>();
+        for (JsonElement? page = null; page?.GetProperty("leftCount").GetInt64() is not 0; )
+        {
+            var query = new
+            {
+                from = "latest",
+                text,
+                goesBack = true,
+                cursor = page?.GetProperty("cursor"),
+            };
+            page = JsonElement.Parse(await _console.CallAsync(HttpMethod.Post, $"topics/{name}/search", query)).GetProperty("data");
+            found.AddRange(
+                Rows(page.Value.GetProperty("records"), "value").Select(one => Encoding.UTF8.GetString(Convert.FromBase64String(one)))
+            );
+        }
+
+        Assert.Equal(
+            values.Where(value => value.Contains(text, StringComparison.Ordinal)).Order(StringComparer.Ordinal),
+            found.Order(StringComparer.Ordinal)
+        );
+    }
+
+    [Fact]
+    public async Task The_chart_of_a_topic_counts_records_at_their_timestamps()
+    {
+        var name = await NewGroupAsync();
+        await Logctl.LinesAsync($"produce {name} -p 0 --timestamp {DateTimeOffset.UtcNow.AddHours(-2.5).ToUnixTimeMilliseconds()}", "a\nb");
+        await Logctl.LinesAsync($"produce {name} -p 1", "c");
+
+        var hours = (await _console.ViewAsync($"topics/{name}/traffic?minutes=1800")).EnumerateArray();
+
+        Assert.Equal(
+            [.. new double[27], 2, 0, 1],
+            hours.Select(hour => Math.Round(hour.GetProperty("recordsPerSecond").GetDouble() * 3600))
         );
     }
 

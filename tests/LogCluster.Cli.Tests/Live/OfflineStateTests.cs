@@ -162,13 +162,14 @@ public sealed class OfflineStateTests
         var path = page["/api/".Length..]
             .Replace("{topic}", area == "dead-letters" ? Letters : "orders", StringComparison.Ordinal)
             .Replace("{partition}/{offset}", "0/0", StringComparison.Ordinal)
+            .Replace("{broker}", "1", StringComparison.Ordinal)
             .Replace("{name}", "orders.delayed", StringComparison.Ordinal);
         var name =
             area == "users" ? "alice"
             : page == "/api/group" ? Workers
             : Readers;
         return $"{path}?name={name}&id={(area == "transactions" ? Copier : "later")}&startedMs={startedMs}"
-            + "&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F";
+            + "&partition=0&topic=orders&target=orders&to=0&isHeld=true&key=retention.ms&value=1000&vhost=%2F";
     }
 
     private static string NameOn(int partition, string stem) =>

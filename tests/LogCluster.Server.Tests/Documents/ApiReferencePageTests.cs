@@ -31,7 +31,7 @@ public sealed class ApiReferencePageTests
         );
         await using var app = builder.Build();
         using var sessions = new SessionTable(access: null!, TimeProvider.System);
-        ConsoleApi.Map(app, sessions);
+        ConsoleApi.Map(app, sessions, settings: null!);
         app.MapOpenApi();
         app.Urls.Add("http://127.0.0.1:0");
         await app.StartAsync();

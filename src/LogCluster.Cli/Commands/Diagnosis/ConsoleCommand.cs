@@ -1,3 +1,5 @@
+using System.CommandLine;
+using System.Reflection;
 using System.Security.Cryptography;
 using System.Text;
 using LogCluster.Admin.Connections;
@@ -17,6 +19,7 @@ internal static class ConsoleCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var port = Parameter.WithValue<int>("--port", "PORT", "The port on this machine. Default: a free one.");
+        var readOnly = new Option<bool>("--read-only") { Description = "Refuses every change." };
         return new LogctlCommand(
             "console",
             "Serves the web console on this machine until Ctrl-C, also for Apache Kafka.",
@@ -25,11 +28,20 @@ internal static class ConsoleCommand
         )
         {
             port,
+            readOnly,
         }.WithAction(common, async context =>
         {
             if (context.Get(port) is < 0 or > ushort.MaxValue)
                 throw new WrongCommandLineException("--port must be between 1 and 65535.");
-            var brokers = (await context.Cluster.DescribeAsync([])).Brokers.Values.Select(broker => broker.Address);
+            var cluster = await context.Cluster.DescribeAsync([]);
+            var version = typeof(ConsoleCommand).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion;
+            var settings = new ConsoleSettings(
+                context.Get(common.Context) ?? cluster.ClusterId,
+                $"logctl {version}",
+                context.Get(readOnly),
+                Hosts: []
+            );
+            var brokers = cluster.Brokers.Values.Select(broker => broker.Address);
             var login = new TokenLogin(
                 CommandContext.AccessTo(
                     context.Target with
@@ -39,7 +51,7 @@ internal static class ConsoleCommand
                     context.Cluster.Timeout
                 )
             );
-            await using var server = new ConsoleServer(new(new("127.0.0.1", context.Get(port)), login), login, hosts: []);
+            await using var server = new ConsoleServer(new(new("127.0.0.1", context.Get(port)), login), login, settings);
             var boundPort = await server.StartAsync();
             await context.Output.WriteLineAsync($"The console is at http://127.0.0.1:{boundPort}/#{login.Token}");
             await context.Output.FlushAsync(CancellationToken.None);

@@ -1,22 +1,26 @@
 import { useQuery } from "@tanstack/react-query";
 import { ArrowLeftRightIcon, GaugeIcon, InboxIcon, KeyRoundIcon, LayersIcon, MailWarningIcon, SplitIcon, UsersIcon } from "lucide-react";
-import { useEffect, useRef } from "react";
+import { useEffect, useRef, useState } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
 import { useParameter } from "./address";
 import { type Schemas, api } from "./api";
+import { readZone, storeZone } from "./format";
 import { Access } from "./pages/Access";
 import { Amqp, AmqpQueue } from "./pages/Amqp";
+import { Broker } from "./pages/Broker";
 import { DeadLetters } from "./pages/DeadLetters";
 import { Exchange, Exchanges } from "./pages/Exchanges";
 import { Group } from "./pages/Group";
 import { Groups } from "./pages/Groups";
 import { Login, readSession } from "./pages/Login";
 import { Overview } from "./pages/Overview";
+import { RemedyDialog } from "./pages/Remedies";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
 import { Transactions } from "./pages/Transactions";
 import { Toast } from "./parts/dialogs";
-import { Failure, Page } from "./parts/layout";
+import { Badge, Failure, Page } from "./parts/layout";
+import { Toggles } from "./parts/inputs";
 
 const sections = [
   ["/", "Overview", GaugeIcon],
@@ -32,14 +36,15 @@ const sections = [
 export function App() {
   const session = useQuery({ queryKey: ["session"], queryFn: readSession });
   if (!session.data) return <Failure error={session.error} />;
-  return session.data.user === null ? <Login kind={session.data.kind} /> : <Shell session={session.data} />;
+  return session.data.user === null ? <Login session={session.data} /> : <Shell session={session.data} />;
 }
 
 function Shell({ session }: { session: Schemas["LoginState"] }) {
   const [path] = useLocation();
   const group = useParameter("name");
   const main = useRef<HTMLElement>(null);
-  const section = path === "/group" ? "/groups" : `/${path.split("/")[1]}`;
+  const [zone, setZone] = useState<string>(readZone);
+  const section = path === "/group" ? "/groups" : path.startsWith("/brokers/") ? "/" : `/${path.split("/")[1]}`;
   useEffect(() => {
     scrollTo(0, 0);
   }, [path]);
@@ -51,7 +56,11 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
         </button>
         <div className="brand">
           <img src="/icon.svg" alt="" />
-          LogCluster
+          <div>
+            {session.cluster}
+            <small>{session.version}</small>
+            {session.isReadOnly && <Badge tone="warn">Read-only</Badge>}
+          </div>
         </div>
         <nav aria-label="Sections">
           {sections.map(([href, name, Sign]) => (
@@ -62,7 +71,16 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           ))}
         </nav>
         <div className="account">
-          {session.kind === "Password" && (
+          <Toggles
+            label="Time zone"
+            options={{ utc: "UTC", local: "Local time" }}
+            value={zone}
+            onChange={(chosen) => {
+              storeZone(chosen);
+              setZone(chosen);
+            }}
+          />
+          {(session.kind === "Password" || session.hasOpenId) && (
             <>
               <span>{session.user}</span>
               <button onClick={() => api.DELETE("/api/session").then(() => location.reload())}>Log out</button>
@@ -73,8 +91,9 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
         </div>
       </header>
       <main ref={main} tabIndex={-1}>
-        <Switch key={path + group}>
+        <Switch key={path + group + zone}>
           <Route path="/" component={Overview} />
+          <Route path="/brokers/:id">{({ id }) => <Broker broker={Number(id)} />}</Route>
           <Route path="/topics" component={Topics} />
           <Route path="/topics/:topic">{({ topic }) => <Topic topic={topic} />}</Route>
           <Route path="/groups" component={Groups} />
@@ -94,7 +113,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
             </Page>
           </Route>
         </Switch>
-        <small>All times are in UTC.</small>
+        <RemedyDialog key={path + group} />
         <Toast />
       </main>
     </div>

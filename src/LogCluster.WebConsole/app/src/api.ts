@@ -14,6 +14,12 @@ export const queries = new QueryClient({
 
 const refreshMs = 3000;
 
+/** For views that cost the cluster more. */
+export const slowRefreshMs = 20_000;
+
+/** The server enforces it. The pages only leave out the buttons. */
+export const isReadOnly = () => queries.getQueryData<Schemas["LoginState"]>(["session"])?.isReadOnly;
+
 /** Returns the body of a reply, or throws the server's sentence. */
 export async function bodyOf<T>(reply: Reply<T>): Promise<T> {
   const { data, error, response } = await reply.catch(() => {
@@ -25,8 +31,8 @@ export async function bodyOf<T>(reply: Reply<T>): Promise<T> {
 }
 
 /** Reads again every few seconds while the tab is visible, and shows the former result meanwhile. */
-export function useLive<T>(queryKey: unknown[], read: () => Reply<T>) {
-  return useQuery({ queryKey, queryFn: () => bodyOf(read()), refetchInterval: refreshMs, placeholderData: keepPreviousData });
+export function useLive<T>(queryKey: unknown[], read: () => Reply<T>, intervalMs = refreshMs) {
+  return useQuery({ queryKey, queryFn: () => bodyOf(read()), refetchInterval: intervalMs, placeholderData: keepPreviousData });
 }
 
 /** Reads once, and again after each change: for previews, and for calls that scan a topic. */

@@ -1,3 +1,4 @@
+import { useState } from "react";
 import { type Schemas, api, useLive } from "../api";
 import { asCount, asWords } from "../format";
 import { Table } from "../parts/Table";
@@ -27,6 +28,9 @@ const quotaKeys: Record<string, string> = {
   controller_mutation_rate: "Partition changes a second",
   connection_creation_rate: "Connections a second",
 };
+
+const ruleOf = ({ permission, operation, type, name, pattern, host }: Acl) =>
+  `${permission} ${operation} on ${type} ${name}${pattern === "Prefixed" ? "*" : ""} from ${host === "*" ? "any host" : host}`;
 
 export function Access() {
   return (
@@ -80,7 +84,11 @@ function SetPassword({ label, user }: { label: string; user?: string }) {
   const params = { query: { isNew: user === undefined } };
   return (
     <Opener label={label}>
-      <Change verb="Save" send={(field) => api.POST("/api/users", { params, body: { user: field("user"), password: field("password") } })}>
+      <Change
+        verb="Save"
+        preview={(field) => ({ subject: `User ${field("user")}`, now: user ? "the old password" : null, after: "this password" })}
+        send={(field) => api.POST("/api/users", { params, body: { user: field("user"), password: field("password") } })}
+      >
         <Field label="Name" name="user" defaultValue={user} readOnly={user !== undefined} required />
         <Field label="Password" name="password" type="password" autoComplete="new-password" required />
       </Change>
@@ -91,17 +99,36 @@ function SetPassword({ label, user }: { label: string; user?: string }) {
 function Acls() {
   const matches = useMatcher();
   const query = useLive(["acls"], () => api.GET("/api/acls"));
+  // A query without data forgets its error during each refresh, so the page remembers this one.
+  const [isOff, setOff] = useState(false);
+  if (!isOff && query.error?.message.includes("SECURITY_DISABLED")) setOff(true);
+  if (isOff && !query.data)
+    return (
+      <Card title="ACLs">
+        <p className="empty">Every user may do everything. To use ACLs, set authorizer.class.name on the nodes.</p>
+      </Card>
+    );
   const deletion = (acl: Acl) => (
     <Opener label="Delete" title="Delete an ACL" kind="danger">
-      <Change verb="Delete ACL" confirm={acl.principal} send={() => api.POST("/api/acls/deletions", { body: acl })}>
-        <Notice tone="warn">
-          This rule ends at once: {acl.permission} {acl.principal} {acl.operation} on {acl.resources}.
-        </Notice>
+      <Change
+        verb="Delete ACL"
+        preview={() => ({ subject: `ACL of ${acl.principal}`, now: ruleOf(acl), after: null })}
+        confirm={acl.principal}
+        send={() => api.POST("/api/acls/deletions", { body: acl })}
+      >
+        <Notice tone="warn">This rule ends at once, also for open connections.</Notice>
       </Change>
     </Opener>
   );
   return (
-    <Card title="ACLs" actions={<AddAcl />}>
+    <Card
+      title="ACLs"
+      actions={
+        <Opener label="Add ACL">
+          <AddAcl />
+        </Opener>
+      }
+    >
       <Live query={query}>
         {(acls) => (
           <Table
@@ -124,7 +151,7 @@ function Acls() {
   );
 }
 
-function AddAcl() {
+export function AddAcl() {
   const aclOf = (field: Fields) =>
     ({
       principal: `User:${field("user")}`,
@@ -136,19 +163,21 @@ function AddAcl() {
       host: field("host"),
     }) as Acl;
   return (
-    <Opener label="Add ACL">
-      <Change verb="Add" send={(field) => api.POST("/api/acls", { body: aclOf(field) })}>
-        <Field label="User" name="user" required hint="* stands for all users." />
-        <div className="pair">
-          <Select label="Permission" name="permission" options={["Allow", "Deny"]} />
-          <Select label="Operation" name="operation" options={operations} />
-          <Select label="Resource" name="type" options={["Topic", "Group", "TransactionalId", "Cluster"]} />
-          <Select label="Match" name="pattern" options={{ Literal: "Exact", Prefixed: "Prefix" }} />
-          <Field label="Name" name="name" />
-          <Field label="Host" name="host" defaultValue="*" required />
-        </div>
-      </Change>
-    </Opener>
+    <Change
+      verb="Add"
+      preview={(field) => ({ subject: `ACL of ${aclOf(field).principal}`, now: null, after: ruleOf(aclOf(field)) })}
+      send={(field) => api.POST("/api/acls", { body: aclOf(field) })}
+    >
+      <Field label="User" name="user" required hint="* stands for all users." />
+      <div className="pair">
+        <Select label="Permission" name="permission" options={["Allow", "Deny"]} />
+        <Select label="Operation" name="operation" options={operations} />
+        <Select label="Resource" name="type" options={["Topic", "Group", "TransactionalId", "Cluster"]} />
+        <Select label="Match" name="pattern" options={{ Literal: "Exact", Prefixed: "Prefix" }} />
+        <Field label="Name" name="name" />
+        <Field label="Host" name="host" defaultValue="*" required />
+      </div>
+    </Change>
   );
 }
 
@@ -158,13 +187,17 @@ function Quotas() {
   const shown = (name: string | null) => (name === "" ? "*" : name);
   const removal = (quota: Schemas["QuotaRow"]) => (
     <Opener label="Remove" title="Remove a quota">
-      <Change verb="Remove" send={() => api.POST("/api/quotas", { body: { ...quota, rate: null } })}>
+      <Change
+        verb="Remove"
+        preview={() => ({ subject: quotaKeys[quota.key] ?? quota.key, now: asCount(quota.rate), after: null })}
+        send={() => api.POST("/api/quotas", { body: { ...quota, rate: null } })}
+      >
         <p>The default quota then applies, if there is one.</p>
       </Change>
     </Opener>
   );
   return (
-    <Card title="Quotas" actions={<SetQuota />}>
+    <Card title="Quotas" actions={<SetQuota quotas={query.data?.data ?? []} />}>
       <Live query={query}>
         {(quotas) => (
           <Table
@@ -187,23 +220,26 @@ function Quotas() {
   );
 }
 
-function SetQuota() {
+function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
   const nameOf = (text: string) => (text === "*" ? "" : text || null);
+  const quotaOf = (field: Fields) => ({
+    user: nameOf(field("user")),
+    clientId: nameOf(field("client")),
+    ip: nameOf(field("ip")),
+    key: field("key"),
+    rate: Number(field("rate")),
+  });
+  const differenceOf = ({ user, clientId, ip, key, rate }: Schemas["QuotaRow"]) => ({
+    subject: quotaKeys[key]!,
+    now: asCount(quotas.find((old) => old.user === user && old.clientId === clientId && old.ip === ip && old.key === key)?.rate),
+    after: asCount(rate),
+  });
   return (
     <Opener label="Set quota">
       <Change
         verb="Save"
-        send={(field) =>
-          api.POST("/api/quotas", {
-            body: {
-              user: nameOf(field("user")),
-              clientId: nameOf(field("client")),
-              ip: nameOf(field("ip")),
-              key: field("key"),
-              rate: Number(field("rate")),
-            },
-          })
-        }
+        preview={(field) => differenceOf(quotaOf(field))}
+        send={(field) => api.POST("/api/quotas", { body: quotaOf(field) })}
       >
         <p className="muted">
           Name a user, a client id or both; for connections, an address. * stands for each one without a quota of its own.

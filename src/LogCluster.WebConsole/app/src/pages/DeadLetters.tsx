@@ -11,7 +11,7 @@ import { Live, Loaded, Page } from "../parts/layout";
 import { Planned } from "../parts/plans";
 
 type Row = Schemas["DeadLetterRow"];
-type Selection = { origin?: string; group?: string; reason?: string };
+type Selection = { origin?: string; group?: string; reason?: string; partition?: number; offset?: number };
 
 const columns: Column<Row>[] = [
   ["Reason", (row) => <b>{visible(row.reason ?? "Unknown")}</b>, "prose"],
@@ -91,7 +91,7 @@ function Reasons({ topic }: { topic: string }) {
 }
 
 /** The plan counts again, because a reason also selects longer ones that contain it. */
-function Redrive({ topic, selection }: { topic: string; selection: Selection }) {
+export function Redrive({ topic, selection }: { topic: string; selection: Selection }) {
   const [target, setTarget] = useState("");
   const params = { path: { topic }, query: { ...selection, target: target || undefined } };
   return (
@@ -100,7 +100,7 @@ function Redrive({ topic, selection }: { topic: string; selection: Selection }) 
       inputs={[params]}
       plan={(signal) => api.GET("/api/dead-letters/{topic}/redrive", { params, signal })}
       apply={() => api.POST("/api/dead-letters/{topic}/redrive", { params })}
-      show={({ deadLetters }) => <Table label="Preview" rows={deadLetters ?? []} columns={columns} />}
+      show={({ deadLetters }) => <Table label="Preview" rows={deadLetters ?? []} columns={columns} empty="Nothing is left to send back." />}
     >
       <Field
         label="Send to"

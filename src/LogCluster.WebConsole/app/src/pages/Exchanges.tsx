@@ -81,7 +81,7 @@ export function Exchange({ name }: { name: string }) {
           <>
             {status.obstacles.map((obstacle) => (
               <Notice key={obstacle} tone="bad">
-                Messages wait: {obstacle}.
+                Messages are waiting: {obstacle}.
               </Notice>
             ))}
             <Figures

@@ -2,9 +2,10 @@ import { Link } from "wouter";
 import { topicPath } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asRate, asTime, asWords } from "../format";
+import { asCount, asDuration, asRate, asTime, asWords, withTimes } from "../format";
 import { GroupActions } from "./GroupActions";
 import { kindOf, toneOf } from "./Groups";
+import { Remedies } from "./Remedies";
 import { Chart, useSamples } from "../parts/Chart";
 import { type Column, Table } from "../parts/Table";
 import { Badge, Card, Live, Loaded, Notice, Page } from "../parts/layout";
@@ -44,12 +45,13 @@ export function Group({ name }: { name: string }) {
           <>
             <Notice tone={toneOf(group)}>
               <h2>{asWords(group.condition)}</h2>
-              <p>{visible(group.verdict)}</p>
+              <p>{visible(withTimes(group.verdict))}</p>
               {group.nextCommand && (
                 <p>
-                  Next: <code>{visible(group.nextCommand)}</code>
+                  In a terminal: <code>{visible(group.nextCommand)}</code>
                 </p>
               )}
+              <Remedies of={group.remedies} />
             </Notice>
             <div className="charts">
               <Chart title="Lag in records" points={points} format={asRate} lines={{ unread: (point) => point.lag }} />
@@ -59,7 +61,21 @@ export function Group({ name }: { name: string }) {
               <Table
                 label="Partitions"
                 rows={partitions}
-                columns={group.type === "share" ? queueColumns : lagColumns}
+                columns={
+                  group.type === "share"
+                    ? queueColumns
+                    : [
+                        ...lagColumns,
+                        [
+                          "Skip",
+                          (row) =>
+                            !!row.lag && (
+                              <Remedies label="Skip one" of={[{ kind: "Skip", name, topic: row.topic, partition: row.partition }]} />
+                            ),
+                          "action",
+                        ],
+                      ]
+                }
                 empty="The group reads no topic yet."
               />
             </Card>
@@ -77,7 +93,7 @@ export function Group({ name }: { name: string }) {
                 empty="The group has no members now."
                 columns={[
                   ["Client", (member) => visible(member.client)],
-                  ["Host", (member) => member.host],
+                  ["Host", (member) => member.host.replace(/^\//, "")],
                   ["Partitions", (member) => member.partitions.join(", "), "prose"],
                   ["Member id", (member) => visible(member.id), "code"],
                 ]}

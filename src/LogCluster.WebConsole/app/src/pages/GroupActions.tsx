@@ -1,5 +1,7 @@
 import { useState } from "react";
-import { type Schemas, api } from "../api";
+import { type Schemas, api, useOnce } from "../api";
+import { positionOf } from "../format";
+import { Excerpt } from "./RecordDialog";
 import { Opener } from "../parts/dialogs";
 import { Select } from "../parts/inputs";
 import { Planned, PositionField, showMoves } from "../parts/plans";
@@ -12,18 +14,7 @@ export function GroupActions({ details: { group, isHeld } }: { details: Schemas[
     <>
       {isHeld !== null && (
         <Opener key={verb} label={verb} title={`${verb} ${name}`}>
-          <Planned
-            verb={verb}
-            inputs={[name]}
-            plan={(signal) => api.GET("/api/group/hold", { params: { query: { name, isHeld: !isHeld } }, signal })}
-            apply={() => (isHeld ? api.DELETE("/api/group/hold", { params }) : api.POST("/api/group/hold", { params }))}
-          >
-            <p>
-              {isHeld
-                ? "The members get their partitions back, and go on from the committed offsets."
-                : "The members keep running, but read nothing until you release the group. You can move its offsets meanwhile."}
-            </p>
-          </Planned>
+          <Hold name={name} isHeld={isHeld} />
         </Opener>
       )}
       <Opener label="Undo" title="Undo the last reset">
@@ -43,20 +34,78 @@ export function GroupActions({ details: { group, isHeld } }: { details: Schemas[
   );
 }
 
-function Reset({ name, topics }: Schemas["GroupRow"]) {
+export function Reset({
+  name,
+  topics,
+  partition,
+  position = "earliest",
+}: {
+  name: string;
+  topics: string[];
+  partition?: number;
+  position?: string;
+}) {
   const [topic, setTopic] = useState(topics[0] ?? "");
-  const [to, setTo] = useState("earliest");
+  const [to, setTo] = useState(position);
   return (
     <Planned
       verb="Reset"
       confirm={name}
       inputs={[name, topic, to]}
-      plan={(signal) => api.GET("/api/group/reset", { params: { query: { name, topic, to } }, signal })}
+      plan={(signal) => api.GET("/api/group/reset", { params: { query: { name, topic, partition, to: positionOf(to) } }, signal })}
       apply={({ moves }) => api.POST("/api/group/reset", { params: { query: { name } }, body: { moves } })}
       show={showMoves}
     >
       <Select label="Topic" options={topics} value={topic} onChange={(event) => setTopic(event.target.value)} />
       <PositionField label="Move to" value={to} onChange={setTo} />
+    </Planned>
+  );
+}
+
+export function Hold({ name, isHeld }: { name: string; isHeld: boolean }) {
+  const params = { query: { name } };
+  return (
+    <Planned
+      verb={isHeld ? "Release" : "Hold"}
+      inputs={[name]}
+      plan={(signal) => api.GET("/api/group/hold", { params: { query: { name, isHeld: !isHeld } }, signal })}
+      apply={() => (isHeld ? api.DELETE("/api/group/hold", { params }) : api.POST("/api/group/hold", { params }))}
+    >
+      <p>
+        {isHeld
+          ? "The members get their partitions back, and go on from the committed offsets."
+          : "The members keep running, but read nothing until you release the group. You can move its offsets meanwhile."}
+      </p>
+    </Planned>
+  );
+}
+
+export function Skip({ name, topic, partition }: { name: string; topic: string; partition: number }) {
+  const [deadLetters, setDeadLetters] = useState("");
+  const topics = useOnce(["dead letters"], (signal) => api.GET("/api/dead-letters", { signal })).data?.data ?? [];
+  const query = { name, topic, partition, deadLetters: deadLetters || undefined };
+  return (
+    <Planned
+      verb="Skip"
+      confirm={name}
+      inputs={[query]}
+      plan={(signal) => api.GET("/api/group/skip", { params: { query }, signal })}
+      apply={({ record }) => api.POST("/api/group/skip", { params: { query: { ...query, offset: record!.offset } } })}
+      show={(preview) => (
+        <>
+          <pre>
+            <Excerpt base64={preview.record!.value} />
+          </pre>
+          {showMoves(preview)}
+        </>
+      )}
+    >
+      <Select
+        label="Keep it as a dead letter"
+        options={{ "": "No", ...Object.fromEntries(topics.map((one) => [one, `In ${one}`])) }}
+        value={deadLetters}
+        onChange={(event) => setDeadLetters(event.target.value)}
+      />
     </Planned>
   );
 }

@@ -1,13 +1,15 @@
 import { PauseIcon, PlayIcon } from "lucide-react";
 import { useState } from "react";
-import { setParameters, useParameter } from "../address";
+import { setParameters, topicPath, useParameter } from "../address";
 import { type Schemas } from "../api";
-import { asCount, asSize, asTime, plural } from "../format";
+import { asSize, asTime, plural, positionOf } from "../format";
 import { Excerpt, RecordDialog } from "./RecordDialog";
 import { useRecords } from "./useRecords";
 import { Table } from "../parts/Table";
+import { Opener } from "../parts/dialogs";
 import { Field, type Fields, Select, fieldsOf, numberOf } from "../parts/inputs";
 import { Failure, Notice } from "../parts/layout";
+import { PositionField } from "../parts/plans";
 
 const places = { anywhere: "Anywhere", key: "Exact key", id: "Message id", header: "Header: name=value", field: "JSON: path=value" };
 
@@ -23,7 +25,11 @@ export function Messages({ topic }: { topic: string }) {
   };
   const query = { ...form, partition: numberOf(form.partition), from: form.from || (form.text ? "earliest" : "") };
   const apply = (field: Fields) => {
-    setParameters({ ...Object.fromEntries(Object.keys(form).map((name) => [name, field(name)])), follow: "" });
+    setParameters({
+      ...Object.fromEntries(Object.keys(form).map((name) => [name, field(name)])),
+      from: positionOf(field("from")),
+      follow: "",
+    });
     setRuns(runs + 1);
   };
   return (
@@ -51,8 +57,15 @@ export function Messages({ topic }: { topic: string }) {
 }
 
 function Found({ topic, query, follows }: { topic: string; query: Schemas["RecordQuery"]; follows: boolean }) {
-  const { records, readCount, leftCount, missing, error, isReading, setReading } = useRecords(topic, query, follows);
+  const { records, readCount, leftCount, missing, error, isReading, wentBack, setTurn } = useRecords(topic, query, follows);
   const direction = query.from && !follows ? 1 : -1;
+  const searched = query.text ? `Searched ${plural(readCount, "record")}.` : "";
+  const left =
+    leftCount > 0
+      ? `The log has ${plural(leftCount, wentBack ? "older record" : "newer record")}.`
+      : wentBack
+        ? "This is the start of the log."
+        : "";
   const rows = records.toSorted((a, b) => direction * (a.timestampMs - b.timestampMs || a.offset - b.offset));
   return (
     <>
@@ -62,11 +75,22 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
         <span>
           {follows && !query.text
             ? "Following. On a fast topic you see the newest records of each second."
-            : !query.from
-              ? "The newest records of each partition. For older ones, set From to earliest, or to -1000."
-              : `${plural(rows.length, "record")}, ${direction > 0 ? "oldest" : "newest"} first. Read ${asCount(readCount)}, with ${asCount(leftCount)} left.`}
+            : `${plural(rows.length, "record")}, ${direction > 0 ? "oldest" : "newest"} first. ${searched} ${left}`}
         </span>
-        {!follows && <button onClick={() => setReading(!isReading)}>{isReading ? "Stop" : "Read on"}</button>}
+        {isReading && <button onClick={() => setTurn(null)}>Stop</button>}
+        {!follows && (
+          <>
+            <button disabled={isReading || (wentBack && leftCount === 0)} onClick={() => setTurn("older")}>
+              Older
+            </button>
+            <button disabled={isReading} onClick={() => setTurn("newer")}>
+              Newer
+            </button>
+          </>
+        )}
+        <Opener label="Export" title={`Export from ${topic}`} onlyReads>
+          <Export topic={topic} query={query} />
+        </Opener>
       </div>
       <Table
         label="Messages"
@@ -89,6 +113,36 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
         ]}
       />
     </>
+  );
+}
+
+/** The browser downloads the file itself, so its size is not limited by the memory of the page. */
+function Export({ topic, query: { text = "", partition, ...query } }: { topic: string; query: Schemas["RecordQuery"] }) {
+  const [from, setFrom] = useState(query.from || "earliest");
+  const [count, setCount] = useState("");
+  const values = { from: positionOf(from), text, place: query.in ?? "", partition: `${partition ?? ""}`, count };
+  const search = new URLSearchParams(Object.entries(values).filter(([, value]) => value));
+  return (
+    <div className="stack">
+      <p>
+        The file has the committed records{partition != null && ` of partition ${partition}`}
+        {text && " that match your search"}, one on each line. <code>logctl produce --format jsonl</code> reads it.
+      </p>
+      <PositionField label="Begin at" value={from} onChange={setFrom} />
+      <Field
+        label="Number of records"
+        type="number"
+        min={1}
+        placeholder="all"
+        value={count}
+        onChange={(event) => setCount(event.target.value)}
+      />
+      <div className="actions">
+        <button className="primary" onClick={() => location.assign(`/api${topicPath(topic)}/export?${search}`)}>
+          Download
+        </button>
+      </div>
+    </div>
   );
 }
 

@@ -1,9 +1,10 @@
 import { type ReactNode } from "react";
 import { Link } from "wouter";
-import { setParameters, useParameter } from "../address";
-import { type Schemas, api, useLive } from "../api";
+import { brokerPath, setParameters, useParameter } from "../address";
+import { type Schemas, api, slowRefreshMs, useLive } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asMilliseconds, asRate, asSize } from "../format";
+import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, withTimes } from "../format";
+import { Remedies } from "./Remedies";
 import { Chart, useSamples } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Toggles } from "../parts/inputs";
@@ -29,6 +30,7 @@ export function Overview() {
       }
     >
       <Loaded query={health}>{(view) => <Summary checks={view.data!} />}</Loaded>
+      <WaitingLetters />
       <Live query={traffic}>{(points) => (points.length > 0 ? <Traffic points={points} /> : <ObservedTraffic />)}</Live>
       <Card title="Brokers">
         <Live query={nodes}>{({ brokers }) => <Brokers brokers={brokers} />}</Live>
@@ -58,14 +60,15 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
   return (
     <Notice tone={tone}>
       <h2>{headline}</h2>
-      {checks[0]?.isHealthy && !failed.some((check) => check.area === "controllers") && <p>{checks[0].details}.</p>}
+      {checks[0]?.isHealthy && !failed.some((check) => check.area === "controllers") && <p>{checks[0].details[0]?.text}.</p>}
       {findings.length > 0 && (
         <ul>
           {findings.map(({ area, lines }) =>
-            lines.slice(0, 5).map((line) => (
-              <li key={line}>
+            lines.slice(0, 5).map((line, index) => (
+              <li key={index}>
                 <b className="area">{areasWithPages.includes(area) ? <Link href={`/${area}`}>{area}</Link> : area}:</b>{" "}
-                <WithCommand text={line} />
+                <WithCommand text={line.text} />
+                <Remedies of={line.remedies} />
               </li>
             )),
           )}
@@ -78,8 +81,29 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
   );
 }
 
+const letterTopicsMax = 5;
+
+function WaitingLetters() {
+  const topics = useLive(["waiting dead letters"], () => api.GET("/api/waiting-dead-letters"), slowRefreshMs).data?.data ?? [];
+  return (
+    topics.length > 0 && (
+      <Notice tone={topics[0]!.count > 0 ? "warn" : "plain"}>
+        {topics.slice(0, letterTopicsMax).map(({ topic, count, isComplete }) => (
+          <p key={topic}>
+            {count === 0
+              ? "Dead letters may be"
+              : `${isComplete ? "" : "At least "}${plural(count, "dead letter")} ${count === 1 ? "is" : "are"}`}{" "}
+            waiting in <Link href={`/dead-letters?topic=${topic}`}>{topic}</Link>.
+          </p>
+        ))}
+        {topics.length > letterTopicsMax && <Link href="/dead-letters">Show {plural(topics.length - letterTopicsMax, "more topic")}</Link>}
+      </Notice>
+    )
+  );
+}
+
 function WithCommand({ text }: { text: string }) {
-  const [sentence, command] = visible(text).split(/(?<=: )(logctl .*)/);
+  const [sentence, command] = visible(withTimes(text)).split(/(?<=: )(logctl .*)/);
   return (
     <>
       {sentence}
@@ -88,7 +112,7 @@ function WithCommand({ text }: { text: string }) {
   );
 }
 
-function Traffic({ points }: { points: Schemas["TrafficPoint"][] }) {
+export function Traffic({ points }: { points: Schemas["TrafficPoint"][] }) {
   return (
     <div className="charts">
       <Chart title="Records a second" points={points} format={asRate} lines={{ produced: (point) => point.recordsPerSecond }} />
@@ -128,26 +152,24 @@ function Brokers({ brokers }: { brokers: Schemas["BrokerRow"][] }) {
       label="Brokers"
       rows={brokers}
       columns={[
-        ["Broker", (broker) => <b>{broker.id}</b>],
-        [
-          "State",
-          ({ responds, isFenced }) => (
-            <Badge tone={responds && !isFenced ? "good" : "bad"}>{!responds ? "No response" : isFenced ? "Fenced" : "In service"}</Badge>
-          ),
-        ],
+        ["Broker", (broker) => <Link href={brokerPath(broker.id)}>Broker {broker.id}</Link>],
+        ["State", (broker) => <BrokerState {...broker} />],
         ["Address", ({ address, rack }) => (rack ? `${address} in ${rack}` : address)],
         ["Replicas", eachDisk((disk) => asCount(disk.replicas)), "number"],
         ["Logs", eachDisk((disk) => asSize(disk.logBytes)), "number"],
         ["Free", eachDisk((disk) => asSize(disk.freeBytes)), "number"],
-        [
-          "Disk used",
-          eachDisk(({ hasFailed, usedPercent }) =>
-            hasFailed ? <Badge tone="bad">Failed</Badge> : usedPercent !== null && <Share percent={usedPercent} isBad={usedPercent > 85} />,
-          ),
-        ],
+        ["Disk used", eachDisk((disk) => <DiskUse {...disk} />)],
       ]}
     />
   );
+}
+
+export function BrokerState({ responds, isFenced }: Schemas["BrokerRow"]) {
+  return <Badge tone={responds && !isFenced ? "good" : "bad"}>{!responds ? "No response" : isFenced ? "Fenced" : "In service"}</Badge>;
+}
+
+export function DiskUse({ hasFailed, usedPercent }: Schemas["DiskRow"]) {
+  return hasFailed ? <Badge tone="bad">Failed</Badge> : usedPercent !== null && <Share percent={usedPercent} isBad={usedPercent > 85} />;
 }
 
 const eachDisk = (cell: (disk: Schemas["DiskRow"]) => ReactNode) => (broker: Schemas["BrokerRow"]) =>
@@ -181,10 +203,11 @@ function Checks({ checks }: { checks: Schemas["CheckRow"][] }) {
           [
             "Details",
             (check) =>
-              check.details.map((line) => (
-                <p key={line}>
-                  <WithCommand text={line} />
-                </p>
+              check.details.map((line, index) => (
+                <div key={index}>
+                  <WithCommand text={line.text} />
+                  {check.isHealthy && <Remedies of={line.remedies} />}
+                </div>
               )),
             "prose",
           ],

@@ -17,12 +17,17 @@ export function Produce({ topic, original }: { topic: string; original?: Schemas
       },
     });
   return (
-    <Change verb="Send" send={send} confirm={isTombstone ? topic : undefined}>
+    <Change
+      verb="Send"
+      send={send}
+      preview={() => ({ subject: `Topic ${topic}`, now: null, after: isTombstone ? "one more tombstone" : "one more record" })}
+      confirm={isTombstone ? topic : undefined}
+    >
       <Field label="Key" name="key" defaultValue={original && textOf(original.key)} />
       <Lines label="Value" name="value" rows={6} disabled={isTombstone} defaultValue={original && textOf(original.value)} />
       <label className="check">
         <input type="checkbox" checked={isTombstone} onChange={(event) => setTombstone(event.target.checked)} />
-        Tombstone: in a compacted topic it deletes the earlier records
+        Tombstone: it deletes this key from a compacted topic
       </label>
       <Lines
         label="Headers"

@@ -3,8 +3,10 @@ import { Link } from "wouter";
 import { recordPath, setParameters, useParameter } from "../address";
 import { type Schemas, api, useOnce } from "../api";
 import { bytesOf, hexDump, indentedJson, isText, textOf, visible } from "../bytes";
-import { asSize, asTime } from "../format";
+import { asSize, asTime, withTimes } from "../format";
+import { Redrive } from "./DeadLetters";
 import { Produce } from "./Produce";
+import { Json } from "../parts/Json";
 import { Table } from "../parts/Table";
 import { Change, Dialog, Opener } from "../parts/dialogs";
 import { Field, Toggles } from "../parts/inputs";
@@ -13,7 +15,8 @@ import { Badge, Loaded, Notice } from "../parts/layout";
 type Path = { topic: string; partition: number; offset: number };
 
 export function Excerpt({ base64 }: { base64: string | null }) {
-  return base64 === null ? <i className="muted">null</i> : visible(textOf(base64));
+  const text = visible(textOf(base64));
+  return base64 === null ? <i className="muted">null</i> : /^[[{\s]*[[{]\s*"/.test(text) ? <Json text={text} lengthMax={256} /> : text;
 }
 
 export function RecordDialog({ path }: { path: Path }) {
@@ -68,9 +71,10 @@ export function RecordDialog({ path }: { path: Path }) {
                   <Produce topic={path.topic} original={record} />
                 </Opener>
               )}
-              <Opener label="Send again" kind="primary">
+              <Opener label="Send again" kind={record.origin ? undefined : "primary"}>
                 <Change
                   verb="Send"
+                  preview={(field) => ({ subject: `Topic ${field("target")}`, now: null, after: "a copy of this record" })}
                   send={(field) =>
                     api.POST("/api/topics/{topic}/records/{partition}/{offset}/copies", {
                       params: { path, query: { target: field("target") } },
@@ -82,10 +86,15 @@ export function RecordDialog({ path }: { path: Path }) {
                     name="target"
                     defaultValue={path.topic}
                     required
-                    hint="It gets the same key, value and headers, and every group that reads it gets the record."
+                    hint="The copy has the same key, value and headers. Every group that reads this topic gets it."
                   />
                 </Change>
               </Opener>
+              {record.origin && (
+                <Opener label="Retry in its origin" kind="primary">
+                  <Redrive topic={path.topic} selection={{ origin: record.origin, partition: path.partition, offset: path.offset }} />
+                </Opener>
+              )}
             </div>
           </div>
         )}
@@ -129,7 +138,7 @@ function Content({ title, base64 }: { title: string; base64: string | null }) {
         </div>
       </div>
       <pre className={format} tabIndex={0}>
-        {visible(text)}
+        {format === "json" ? <Json text={visible(text)} /> : visible(text)}
       </pre>
     </section>
   );
@@ -148,7 +157,7 @@ function Trace({ path }: { path: Path }) {
           columns={[
             ["Record", (step) => <Link href={recordPath(step.topic, step)}>{`${step.topic}:${step.partition}:${step.offset}`}</Link>],
             ["Event", (step) => <Badge>{step.event}</Badge>],
-            ["Details", (step) => visible(step.details), "prose"],
+            ["Details", (step) => visible(withTimes(step.details)), "prose"],
           ]}
         />
       )}

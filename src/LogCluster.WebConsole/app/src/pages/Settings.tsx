@@ -1,14 +1,34 @@
 import { useState } from "react";
-import { type Schemas, api, useLive } from "../api";
-import { Table } from "../parts/Table";
+import { type Schemas, api, slowRefreshMs, useLive } from "../api";
+import { type Column, Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Field, Filter, useMatcher } from "../parts/inputs";
 import { Badge, Live } from "../parts/layout";
 import { Planned } from "../parts/plans";
 
-export function Settings({ topic }: { topic: string }) {
+type Row = Schemas["ConfigRow"];
+
+const largestLong = "9223372036854775807";
+
+export const useTopicConfig = (topic: string) =>
+  useLive(["config", topic], () => api.GET("/api/topics/{topic}/config", { params: { path: { topic } } }), slowRefreshMs);
+
+export function TopicSettings({ topic }: { topic: string }) {
+  const edit = (row: Row) => (
+    <Opener label="Edit" title={row.key}>
+      <EditSetting topic={topic} name={row.key} initial={row.shown ?? ""} meaning={meaningOf(row)} />
+    </Opener>
+  );
+  return <Settings config={useTopicConfig(topic)} more={[["Edit", edit, "action"]]} />;
+}
+
+export function BrokerSettings({ broker }: { broker: number }) {
+  const read = () => api.GET("/api/brokers/{broker}/config", { params: { path: { broker } } });
+  return <Settings config={useLive(["broker config", broker], read, slowRefreshMs)} more={[]} />;
+}
+
+function Settings({ config, more }: { config: ReturnType<typeof useTopicConfig>; more: Column<Row>[] }) {
   const matches = useMatcher();
-  const config = useLive(["config", topic], () => api.GET("/api/topics/{topic}/config", { params: { path: { topic } } }));
   return (
     <>
       <div className="toolbar">
@@ -32,17 +52,9 @@ export function Settings({ topic }: { topic: string }) {
                   </>
                 ),
               ],
-              ["Value", (row) => row.value, "code"],
+              ["Value", (row) => <span title={row.value ?? ""}>{row.value === largestLong ? "no limit" : row.shown}</span>, "code"],
               ["Meaning", (row) => <span className="muted">{meaningOf(row)}</span>, "prose"],
-              [
-                "Edit",
-                (row) => (
-                  <Opener label="Edit" title={row.key}>
-                    <Edit topic={topic} row={row} />
-                  </Opener>
-                ),
-                "action",
-              ],
+              ...more,
             ]}
           />
         )}
@@ -52,12 +64,12 @@ export function Settings({ topic }: { topic: string }) {
 }
 
 /** Apache Kafka's texts have HTML tags. */
-const meaningOf = (row: Schemas["ConfigRow"]) => row.meaning?.replace(/<\/?[a-z][^>]*>/g, "");
+const meaningOf = (row: Row) => row.meaning?.replace(/<\/?[a-z][^>]*>/g, "");
 
-function Edit({ topic, row }: { topic: string; row: Schemas["ConfigRow"] }) {
-  const [value, setValue] = useState(row.value ?? "");
+export function EditSetting({ topic, name, initial, meaning }: { topic: string; name: string; initial: string; meaning?: string }) {
+  const [value, setValue] = useState(initial);
   const path = { topic };
-  const edit = { key: row.key, value: value || null };
+  const edit = { key: name, value: value || null };
   return (
     <Planned
       verb="Save"
@@ -68,8 +80,13 @@ function Edit({ topic, row }: { topic: string; row: Schemas["ConfigRow"] }) {
       }
       apply={() => api.POST("/api/topics/{topic}/config", { params: { path }, body: edit })}
     >
-      <p className="muted">{meaningOf(row)}</p>
-      <Field label="Value" value={value} onChange={(event) => setValue(event.target.value)} hint="Leave it empty for the default." />
+      {meaning && <p className="muted">{meaning}</p>}
+      <Field
+        label="Value"
+        value={value}
+        onChange={(event) => setValue(event.target.value)}
+        hint={`${name.endsWith(".ms") ? "A duration such as 7d or 90s, or milliseconds. " : ""}Leave it empty for the default.`}
+      />
     </Planned>
   );
 }

@@ -1,12 +1,14 @@
 import { useState } from "react";
 import { Link } from "wouter";
-import { setParameters, useParameter } from "../address";
-import { type Schemas, api, useLive } from "../api";
-import { asCount, asSize, sumOf } from "../format";
+import { brokerPath, setParameters, useParameter } from "../address";
+import { type Schemas, api, slowRefreshMs, useLive } from "../api";
+import { asCount, asRate, asSize, positionOf, sumOf } from "../format";
 import { GroupList } from "./Groups";
 import { Messages } from "./Messages";
 import { Produce } from "./Produce";
-import { Settings } from "./Settings";
+import { Remedies } from "./Remedies";
+import { TopicSettings, useTopicConfig } from "./Settings";
+import { Chart } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Toggles } from "../parts/inputs";
@@ -18,6 +20,7 @@ type Props = { topic: string; details: Schemas["TopicDetails"] };
 export function Topic({ topic }: { topic: string }) {
   const tab = useParameter("tab", "messages");
   const query = useLive(["topic", topic], () => api.GET("/api/topics/{topic}", { params: { path: { topic } } }));
+  const config = useTopicConfig(topic).data?.data;
   const known = query.data?.data;
   const actions = known && (
     <>
@@ -37,14 +40,18 @@ export function Topic({ topic }: { topic: string }) {
       <Live query={query}>
         {({ partitions, records, bytes }) => (
           <>
-            <Figures
-              of={{
-                Records: asCount(records),
-                Size: asSize(bytes),
-                Partitions: partitions.length,
-                Replicas: partitions[0]?.replicas.length,
-              }}
-            />
+            <div className="columns top">
+              <Growth topic={topic} />
+              <Figures
+                of={{
+                  Records: asCount(records),
+                  Size: asSize(bytes),
+                  Partitions: partitions.length,
+                  Replicas: partitions[0]?.replicas.length,
+                  ...retentionOf(config ?? []),
+                }}
+              />
+            </div>
             <Toggles
               label="Views of the topic"
               options={{ messages: "Messages", partitions: "Partitions", groups: "Groups", settings: "Settings" }}
@@ -53,9 +60,9 @@ export function Topic({ topic }: { topic: string }) {
             />
             <div className="card">
               {tab === "messages" && <Messages topic={topic} />}
-              {tab === "partitions" && <Partitions partitions={partitions} />}
+              {tab === "partitions" && <Partitions topic={topic} partitions={partitions} />}
               {tab === "groups" && <GroupList topic={topic} />}
-              {tab === "settings" && <Settings topic={topic} />}
+              {tab === "settings" && <TopicSettings topic={topic} />}
             </div>
           </>
         )}
@@ -64,7 +71,39 @@ export function Topic({ topic }: { topic: string }) {
   );
 }
 
-function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
+function retentionOf(config: Schemas["ConfigRow"][]) {
+  const [policy, time, size] = ["cleanup.policy", "retention.ms", "retention.bytes"].map((key) => config.find((row) => row.key === key));
+  if (!policy || !time || !size) return { Retention: "–", "Limit for a partition": "–" };
+  const [deletes, compacts] = ["delete", "compact"].map((word) => policy.value?.includes(word));
+  return {
+    Retention: deletes && time.value !== "-1" ? `${time.shown}${compacts ? ", compacted" : ""}` : compacts ? "Compacted" : "Forever",
+    "Limit for a partition": deletes && Number(size.value) >= 0 ? asSize(Number(size.value)) : "None",
+  };
+}
+
+function Growth({ topic }: { topic: string }) {
+  const minutes = useParameter("minutes", "15");
+  const params = { path: { topic }, query: { minutes: Number(minutes) } };
+  const points = useLive(["growth", params], () => api.GET("/api/topics/{topic}/traffic", { params }), slowRefreshMs).data?.data;
+  return (
+    <Chart
+      title="Records a second"
+      points={points ?? []}
+      format={asRate}
+      lines={{ produced: (point) => point.recordsPerSecond }}
+      actions={
+        <Toggles
+          label="Period"
+          options={{ 15: "15 min", 180: "3 h", 1440: "24 h", 10080: "7 days" }}
+          value={minutes}
+          onChange={(value) => setParameters({ minutes: value })}
+        />
+      }
+    />
+  );
+}
+
+function Partitions({ topic, partitions }: { topic: string; partitions: Schemas["PartitionRow"][] }) {
   const total = sumOf(partitions, (row) => row.records) || 1;
   const shareOf = (row: Schemas["PartitionRow"]) => (row.records ?? 0) / total;
   return (
@@ -73,7 +112,7 @@ function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
       rows={partitions}
       columns={[
         ["Partition", (row) => <Link href={`?partition=${row.partition}`}>{row.partition}</Link>],
-        ["Leader", (row) => (row.leader < 0 ? <Badge tone="bad">None</Badge> : row.leader)],
+        ["Leader", (row) => (row.leader < 0 ? <Badge tone="bad">None</Badge> : <Link href={brokerPath(row.leader)}>{row.leader}</Link>)],
         [
           "In-sync replicas",
           (row) =>
@@ -84,7 +123,7 @@ function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
                 </Badge>
               ) : (
                 <Badge key={id} tone="bad">
-                  {id} is out
+                  {id} is out of sync
                 </Badge>
               ),
             ),
@@ -94,6 +133,11 @@ function Partitions({ partitions }: { partitions: Schemas["PartitionRow"][] }) {
         ["Size", (row) => asSize(row.bytes), "number"],
         ["Skew", (row) => `${(shareOf(row) * partitions.length).toFixed(1)} ×`, "number"],
         ["Share of records", (row) => <Share percent={shareOf(row) * 100} isBad={shareOf(row) * partitions.length > 2} />],
+        [
+          "Move",
+          ({ partition, replicas }) => <Remedies label="Move" of={[{ kind: "Move", topic, partition, value: replicas.join(", ") }]} />,
+          "action",
+        ],
       ]}
     />
   );
@@ -107,7 +151,7 @@ function Trim({ topic, details }: Props) {
       verb="Delete records"
       confirm={topic}
       inputs={[topic, to]}
-      plan={(signal) => api.GET("/api/topics/{topic}/trim", { params: { path: { topic }, query: { to } }, signal })}
+      plan={(signal) => api.GET("/api/topics/{topic}/trim", { params: { path: { topic }, query: { to: positionOf(to) } }, signal })}
       apply={({ moves }) => api.POST("/api/topics/{topic}/trim", { params: { path: { topic }, query: { id } }, body: { moves } })}
       show={showMoves}
     >

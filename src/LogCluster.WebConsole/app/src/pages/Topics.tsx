@@ -1,7 +1,7 @@
 import { Link } from "wouter";
 import { setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
-import { asCount, asRate, asSize } from "../format";
+import { asCount, asRate, asSize, plural } from "../format";
 import { type Column, Table } from "../parts/Table";
 import { Change, Opener } from "../parts/dialogs";
 import { Field, type Fields, Filter, Lines, numberOf, pairsOf } from "../parts/inputs";
@@ -40,7 +40,14 @@ export function Topics() {
   };
   const topics = useLive(["topics", query], () => api.GET("/api/topics", { params: { query } }));
   return (
-    <Page title="Topics" actions={<CreateTopic />}>
+    <Page
+      title="Topics"
+      actions={
+        <Opener label="Create topic" kind="primary">
+          <CreateTopic />
+        </Opener>
+      }
+    >
       <div className="card">
         <div className="toolbar">
           <Filter label="Search topics" />
@@ -70,7 +77,7 @@ export function Topics() {
   );
 }
 
-function CreateTopic() {
+export function CreateTopic({ name }: { name?: string }) {
   const send = (field: Fields) =>
     api.POST("/api/topics", {
       body: {
@@ -81,25 +88,33 @@ function CreateTopic() {
       },
     });
   return (
-    <Opener label="Create topic" kind="primary">
-      <Change verb="Create" send={send}>
-        <Field label="Name" name="name" required />
-        <Field
-          label="Partitions"
-          name="partitions"
-          type="number"
-          min={1}
-          placeholder="default"
-          hint="So many consumers of a group can read at the same time."
-        />
-        <Field label="Replicas" name="replicas" type="number" min={1} placeholder="default" hint="So many brokers keep a copy." />
-        <Lines
-          label="Settings"
-          name="config"
-          placeholder="retention.ms=86400000"
-          hint="One on each line. The page of the topic explains every key."
-        />
-      </Change>
-    </Opener>
+    <Change
+      verb="Create"
+      send={send}
+      preview={(field) => ({
+        subject: `Topic ${field("name")}`,
+        now: null,
+        after: `${countOf(field("partitions"), "partition")}, ${countOf(field("replicas"), "replica")}`,
+      })}
+    >
+      <Field label="Name" name="name" defaultValue={name} required />
+      <Field
+        label="Partitions"
+        name="partitions"
+        type="number"
+        min={1}
+        placeholder="default"
+        hint="The most consumers of a group that can read at the same time."
+      />
+      <Field label="Replicas" name="replicas" type="number" min={1} placeholder="default" hint="The number of brokers that keep a copy." />
+      <Lines
+        label="Settings"
+        name="config"
+        placeholder="retention.ms=7d"
+        hint="One on each line. The page of the topic explains every key."
+      />
+    </Change>
   );
 }
+
+const countOf = (typed: string, noun: string) => (typed ? plural(Number(typed), noun) : `default ${noun}s`);

@@ -1,4 +1,4 @@
-import { type Schemas, api, useLive } from "../api";
+import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asDuration, asWords } from "../format";
 import { Table } from "../parts/Table";
@@ -29,7 +29,16 @@ export function Transactions() {
                 ["Open for", (row) => asDuration(row.openSeconds), "number"],
                 ["Timeout", (row) => asDuration(row.timeoutMs / 1000), "number"],
                 ["Partitions", (row) => row.partitions.join(", "), "prose"],
-                ["Abort", (row) => row.state === "Ongoing" && <Abort {...row} />, "action"],
+                [
+                  "Abort",
+                  (row) =>
+                    row.state === "Ongoing" && (
+                      <Opener label="Abort" title={`Abort ${row.id}`} kind="danger">
+                        <Abort {...row} />
+                      </Opener>
+                    ),
+                  "action",
+                ],
               ]}
             />
           )}
@@ -42,14 +51,24 @@ export function Transactions() {
 function Abort({ id, startedMs }: Schemas["TransactionRow"]) {
   const params = { query: { id, startedMs } };
   return (
-    <Opener label="Abort" title={`Abort ${id}`} kind="danger">
-      <Planned
-        verb="Abort"
-        confirm={id}
-        inputs={[params]}
-        plan={(signal) => api.GET("/api/transactions/abort", { params, signal })}
-        apply={() => api.DELETE("/api/transactions", { params })}
-      />
-    </Opener>
+    <Planned
+      verb="Abort"
+      confirm={id}
+      inputs={[params]}
+      plan={(signal) => api.GET("/api/transactions/abort", { params, signal })}
+      apply={() => api.DELETE("/api/transactions", { params })}
+    />
+  );
+}
+
+/** Aborts the transaction that is open when the dialog appears. */
+export function AbortOpen({ id }: { id: string }) {
+  return (
+    <Live query={useOnce(["open transaction", id], (signal) => api.GET("/api/transactions", { signal }))}>
+      {(rows) => {
+        const open = rows.find((row) => row.id === id && row.state === "Ongoing");
+        return open ? <Abort {...open} /> : <p>This transaction has ended meanwhile.</p>;
+      }}
+    </Live>
   );
 }

@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "react";
+import { type ReactNode, useEffect, useRef, useState } from "react";
 import { type Amount, asTime } from "../format";
 import uPlot from "uplot";
 
@@ -13,11 +13,13 @@ export function Chart<T extends { atMs: number }>({
   points,
   lines,
   format,
+  actions,
 }: {
   title: string;
   points: T[];
   lines: Record<string, (point: T) => Amount>;
   format: (value: Amount) => string;
+  actions?: ReactNode;
 }) {
   const holder = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
@@ -41,7 +43,8 @@ export function Chart<T extends { atMs: number }>({
             size: 24,
             space: 75,
             grid: { show: false },
-            values: (_, times, __, ___, stepMs) => times.map((ms) => asTime(ms).slice(11, stepMs < 60_000 ? 19 : 16)),
+            values: (_, times, __, ___, stepMs) =>
+              times.map((ms) => (stepMs >= 86_400_000 ? asTime(ms).slice(5, 10) : asTime(ms).slice(11, stepMs < 60_000 ? 19 : 16))),
           },
           { ...axis, size: 56, values: (_, values) => values.map(format) },
         ],
@@ -76,7 +79,7 @@ export function Chart<T extends { atMs: number }>({
     <figure className="card chart">
       <figcaption>
         <span className="muted">
-          {title} {pointed != null && `at ${asTime(shown?.atMs).slice(11)}`}
+          {title} {pointed != null && `at ${asTime(shown?.atMs).slice(0, 19)}`}
         </span>
         <div>
           {Object.entries(lines).map(([name, line], index) => (
@@ -85,6 +88,7 @@ export function Chart<T extends { atMs: number }>({
             </span>
           ))}
         </div>
+        {actions}
       </figcaption>
       <div ref={holder} aria-hidden />
       {points.length < 2 && <p className="waiting muted">Collecting the first samples…</p>}

@@ -1,9 +1,10 @@
 import { useMutation } from "@tanstack/react-query";
 import { XIcon } from "lucide-react";
-import { type ReactNode, useEffect, useRef, useState } from "react";
+import { type ReactNode, useCallback, useEffect, useRef, useState } from "react";
 import { navigate } from "wouter/use-browser-location";
-import { type Reply, type Schemas, bodyOf, queries } from "../api";
+import { type Reply, type Schemas, bodyOf, isReadOnly, queries } from "../api";
 import { visible } from "../bytes";
+import { Table } from "./Table";
 import { Field, type Fields, fieldsOf } from "./inputs";
 import { Failure } from "./layout";
 import { createPortal } from "react-dom";
@@ -46,14 +47,18 @@ export function Opener({
   label,
   title = label,
   kind,
+  onlyReads,
   children,
 }: {
   label: string;
   title?: string;
   kind?: "primary" | "danger";
+  /** Keeps the button in a read-only console. */
+  onlyReads?: boolean;
   children: ReactNode;
 }) {
   const [isOpen, setOpen] = useState(false);
+  if (isReadOnly() && !onlyReads) return null;
   return (
     <>
       <button type="button" className={kind} onClick={() => setOpen(true)}>
@@ -76,12 +81,18 @@ export type ChangeProps = {
   send: (field: Fields) => Reply<Schemas["Outcome"]>;
   /** The page to open afterwards. */
   next?: string;
+  /** The preview of a change that follows from its fields alone. Other changes get a plan from the server. */
+  preview?: (field: Fields) => Schemas["Difference"];
   children: ReactNode;
 };
 
 /** The form in a dialog. After a success it closes the dialog, announces the outcome, and has every view read again. */
-export function Change({ verb, confirm, isReady = true, send, next, children }: ChangeProps) {
+export function Change({ verb, confirm, isReady = true, send, next, preview, children }: ChangeProps) {
   const [typed, setTyped] = useState("");
+  const [fields, setFields] = useState<Fields>();
+  const readFields = useCallback((form: HTMLFormElement | null) => {
+    if (form) setFields(() => fieldsOf(form));
+  }, []);
   const change = useMutation({
     mutationFn: (form: HTMLFormElement) => bodyOf(send(fieldsOf(form))),
     onSuccess(outcome, form) {
@@ -94,12 +105,15 @@ export function Change({ verb, confirm, isReady = true, send, next, children }: 
   return (
     <form
       className="stack"
+      ref={readFields}
+      onChange={(event) => readFields(event.currentTarget)}
       onSubmit={(event) => {
         event.preventDefault();
         change.mutate(event.currentTarget);
       }}
     >
       {children}
+      {preview && fields && <Differences rows={[preview(fields)]} />}
       {confirm && <Field label={`Type ${confirm} to confirm`} value={typed} onChange={(event) => setTyped(event.target.value)} />}
       <Failure error={change.error} />
       <div className="actions">
@@ -111,6 +125,21 @@ export function Change({ verb, confirm, isReady = true, send, next, children }: 
         </button>
       </div>
     </form>
+  );
+}
+
+export function Differences({ rows }: { rows: Schemas["Difference"][] }) {
+  return (
+    <Table
+      label="Preview"
+      rows={rows}
+      empty="Nothing would change."
+      columns={[
+        ["Change", (row) => visible(row.subject), "prose"],
+        ["Now", (row) => visible(row.now ?? "–"), "prose"],
+        ["After", (row) => <b>{visible(row.after ?? "–")}</b>, "prose"],
+      ]}
+    />
   );
 }
 

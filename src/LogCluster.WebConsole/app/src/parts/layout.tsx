@@ -17,7 +17,7 @@ export function Page({ title, parent, actions, children }: Titled & { parent?: s
       <div className="heading">
         <div>
           {parent && (
-            <Link href={`/${parent.toLowerCase()}`} className="parent">
+            <Link href={parent === "Overview" ? "/" : `/${parent.toLowerCase()}`} className="parent">
               {parent}
             </Link>
           )}
@@ -104,7 +104,7 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
       {isSlow && data !== undefined && <Notice tone="warn">A node responds slowly or not at all, so this may be outdated.</Notice>}
       {error && (
         <Notice tone="bad">
-          {error.message} {data !== undefined && `You see the state of ${asTime(query.dataUpdatedAt)}.`}
+          {error.message} {data !== undefined && `You see the state as of ${asTime(query.dataUpdatedAt)}.`}
         </Notice>
       )}
       {data !== undefined

@@ -1,9 +1,9 @@
 import { type ReactNode } from "react";
 import { type Reply, type Schemas, useOnce } from "../api";
 import { visible } from "../bytes";
-import { asCount } from "../format";
+import { asCount, withTimes } from "../format";
 import { Table } from "./Table";
-import { Change, type ChangeProps } from "./dialogs";
+import { Change, type ChangeProps, Differences } from "./dialogs";
 import { Field } from "./inputs";
 import { Loaded, Notice } from "./layout";
 
@@ -31,10 +31,11 @@ export function Planned({ confirmIfWarned, inputs, plan, apply, show, children, 
         {(preview) => (
           <>
             {show?.(preview)}
+            {preview.changes && <Differences rows={preview.changes} />}
             {preview.warnings.length > 0 && (
               <Notice tone="warn">
                 {preview.warnings.map((text) => (
-                  <p key={text}>{visible(text)}</p>
+                  <p key={text}>{visible(withTimes(text))}</p>
                 ))}
               </Notice>
             )}
@@ -51,7 +52,7 @@ export function PositionField({ label, value, onChange }: { label: string; value
       label={label}
       value={value}
       onChange={(event) => onChange(event.target.value)}
-      hint="earliest, latest, an offset, -100 for the last 100, a duration such as 2h, or a time in UTC such as 2026-01-31 12:00"
+      hint="earliest, latest, an offset, -100 for the last 100, a duration such as 2h, or a time such as 2026-01-31 12:00"
     />
   );
 }

@@ -4,10 +4,10 @@ using System.Text.Unicode;
 using LogCluster.Admin.Logs;
 using LogCluster.Records;
 
-namespace LogCluster.Cli.Output;
+namespace LogCluster.Wording;
 
 /// <summary>Writes a record as a JSON object, and reads it again.</summary>
-internal static class RecordJson
+public static class RecordJson
 {
     public static void Write(Utf8JsonWriter json, ConsumedRecord record, BytesInJson bytes, Action<Utf8JsonWriter>? more = null)
     {
@@ -94,10 +94,10 @@ internal static class RecordJson
 }
 
 /// <summary>A record from the input of a command. Without a timestamp it gets the current time.</summary>
-internal sealed record InputRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers, long? TimestampMs);
+public sealed record InputRecord(byte[]? Key, byte[]? Value, IReadOnlyList<RecordHeader> Headers, long? TimestampMs);
 
 /// <summary>How keys and values, which are bytes, appear in JSON.</summary>
-internal enum BytesInJson
+public enum BytesInJson
 {
     /// <summary>Text as a string; other bytes as <c>{"base64":"..."}</c>.</summary>
     TextIfPossible,

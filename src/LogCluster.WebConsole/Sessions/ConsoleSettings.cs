@@ -1,0 +1,7 @@
+namespace LogCluster.WebConsole.Sessions;
+
+/// <summary>The choices of the program that serves a console. Immutable.</summary>
+/// <param name="Name">The name of the cluster.</param>
+/// <param name="Version">The name and version of that program.</param>
+/// <param name="Hosts">The names that browsers may use, besides localhost and numeric addresses.</param>
+public sealed record ConsoleSettings(string Name, string Version, bool IsReadOnly, IReadOnlyList<string> Hosts);

@@ -1,0 +1,117 @@
+import { Link } from "wouter";
+import { setParameters, topicPath, useParameter } from "../address";
+import { type Schemas, api, useLive } from "../api";
+import { asCount, asSize } from "../format";
+import { BrokerState, DiskUse, Traffic } from "./Overview";
+import { Remedies } from "./Remedies";
+import { BrokerSettings } from "./Settings";
+import { Table } from "../parts/Table";
+import { Toggles } from "../parts/inputs";
+import { Badge, Figures, Live, Notice, Page } from "../parts/layout";
+
+export function Broker({ broker }: { broker: number }) {
+  const tab = useParameter("tab", "replicas");
+  const nodes = useLive(["nodes"], () => api.GET("/api/nodes")).data?.data;
+  const query = useLive(["broker", broker], () => api.GET("/api/brokers/{broker}", { params: { path: { broker } } }));
+  const points = useLive(["broker traffic", broker], () => api.GET("/api/traffic", { params: { query: { broker } } })).data?.data;
+  const own = nodes?.brokers.find(({ id }) => id === broker);
+  const voter = nodes?.voters.find(({ id }) => id === broker);
+  return (
+    <Page
+      title={`Broker ${broker}`}
+      parent="Overview"
+      actions={
+        own && (
+          <>
+            <span className="muted">
+              {own.address} {own.rack && `in ${own.rack}`}
+            </span>
+            <BrokerState {...own} />
+          </>
+        )
+      }
+    >
+      {nodes && !own && <Notice tone="bad">This broker is not part of the cluster.</Notice>}
+      <Live query={query}>
+        {(details) => (
+          <>
+            <Figures
+              of={{
+                Replicas: asCount(details.replicaCount),
+                Leaders: asCount(details.leaderCount),
+                "Out of sync": asCount(details.outOfSyncCount),
+                "Role in the quorum": !voter ? "–" : voter.isLeader ? "Leader" : "Follower",
+              }}
+            />
+            {!!points?.length && <Traffic points={points} />}
+            <Toggles
+              label="Views of the broker"
+              options={{ replicas: "Replicas", disks: "Disks", settings: "Settings" }}
+              value={tab}
+              onChange={(value) => setParameters({ tab: value, search: "" })}
+            />
+            <div className="card">
+              {tab === "replicas" && <Replicas {...details} />}
+              {tab === "disks" && <Disks disks={own?.disks ?? []} />}
+              {tab === "settings" && <BrokerSettings broker={broker} />}
+            </div>
+          </>
+        )}
+      </Live>
+    </Page>
+  );
+}
+
+function Replicas({ replicas, replicaCount }: Schemas["BrokerDetails"]) {
+  return (
+    <>
+      <Table
+        label="Replicas"
+        rows={replicas}
+        empty="This broker has no replicas."
+        keyOf={(row) => `${row.topic}-${row.partition}`}
+        columns={[
+          ["Partition", (row) => <Link href={`${topicPath(row.topic)}?tab=partitions`}>{`${row.topic}-${row.partition}`}</Link>, "prose"],
+          [
+            "Role",
+            (row) =>
+              row.isLeader ? (
+                <Badge tone="good">Leader</Badge>
+              ) : row.isInSync ? (
+                <Badge>Follower</Badge>
+              ) : (
+                <Badge tone="bad">Out of sync</Badge>
+              ),
+          ],
+          ["Brokers", (row) => row.brokers.join(", ")],
+          ["Size", (row) => asSize(row.bytes), "number"],
+          [
+            "Move",
+            ({ topic, partition, brokers }) => (
+              <Remedies label="Move" of={[{ kind: "Move", topic, partition, value: brokers.join(", ") }]} />
+            ),
+            "action",
+          ],
+        ]}
+      />
+      {replicaCount > replicas.length && <p className="footer">The list leaves out the smallest replicas.</p>}
+    </>
+  );
+}
+
+function Disks({ disks }: { disks: Schemas["DiskRow"][] }) {
+  return (
+    <Table
+      label="Disks"
+      rows={disks}
+      empty="The broker does not report its disks now."
+      columns={[
+        ["Log directory", (disk) => disk.path, "code"],
+        ["Replicas", (disk) => asCount(disk.replicas), "number"],
+        ["Logs", (disk) => asSize(disk.logBytes), "number"],
+        ["Free", (disk) => asSize(disk.freeBytes), "number"],
+        ["Disk used", (disk) => <DiskUse {...disk} />],
+      ]}
+    />
+  );
+}

@@ -1,0 +1,93 @@
+import { type ReactNode, useEffect, useState } from "react";
+import { Link } from "wouter";
+import { brokerPath, groupPath, topicPath } from "../address";
+import { type Schemas, isReadOnly } from "../api";
+import { AddAcl } from "./Access";
+import { Hold, Reset, Skip } from "./GroupActions";
+import { CancelMove, ElectUnclean, Move } from "./PartitionActions";
+import { EditSetting } from "./Settings";
+import { CreateTopic } from "./Topics";
+import { AbortOpen } from "./Transactions";
+import { Dialog } from "../parts/dialogs";
+
+type Action = { label: string; form?: ReactNode; href?: string };
+
+const choices = new EventTarget();
+
+function actionOf({ kind, topic = "", partition: given, name = "", value = "" }: Schemas["Remedy"]): Action {
+  const partition = given ?? undefined;
+  const place = partition === undefined ? topic : `${topic}-${partition}`;
+  switch (kind) {
+    case "Skip":
+      return { label: "Skip this record", form: <Skip name={name} topic={topic} partition={partition!} /> };
+    case "Reset":
+      return {
+        label: `Reset to the ${value === "latest" ? "end" : "start"} of ${place}`,
+        form: <Reset name={name} topics={[topic]} partition={partition} position={value} />,
+      };
+    case "Release":
+      return { label: "Release the group", form: <Hold name={name} isHeld /> };
+    case "Abort":
+      return { label: "Abort the transaction", form: <AbortOpen id={name} /> };
+    case "Configure":
+      return { label: `Set ${name} of ${topic}`, form: <EditSetting topic={topic} name={name} initial={value} /> };
+    case "Move":
+      return { label: `Move ${place}`, form: <Move topic={topic} partition={partition} initial={value} /> };
+    case "CancelMove":
+      return { label: `Cancel the moves of ${topic}`, form: <CancelMove topic={topic} /> };
+    case "ElectUnclean":
+      return { label: "Elect leaders anyway", form: <ElectUnclean /> };
+    case "CreateTopic":
+      return { label: `Create ${topic}`, form: <CreateTopic name={topic} /> };
+    case "Grant":
+      return { label: "Grant the right", form: <AddAcl /> };
+    case "ShowRecords":
+      return { label: "Show the unread records", href: `${topicPath(topic)}?partition=${partition}&from=${value}` };
+    case "ShowPartitions":
+      return { label: `Show the partitions of ${topic}`, href: `${topicPath(topic)}?tab=partitions` };
+    case "ShowGroup":
+      return { label: "Show the group", href: groupPath(name) };
+    case "ShowBroker":
+      return { label: `Show broker ${name}`, href: brokerPath(name) };
+    case "ShowExchange":
+      return { label: "Show the exchange", href: `/exchanges/${topic}` };
+  }
+}
+
+/** The buttons of a diagnosis. In a table the row says the rest, so it gives a shorter label. */
+export function Remedies({ of, label }: { of: Schemas["Remedy"][]; label?: string }) {
+  return (
+    <div className="remedies">
+      {of.map(actionOf).map((action) =>
+        action.href ? (
+          <Link key={action.label} href={action.href}>
+            {action.label}
+          </Link>
+        ) : (
+          !isReadOnly() && (
+            <button key={action.label} onClick={() => choices.dispatchEvent(new MessageEvent("choice", { data: action }))}>
+              {label ?? action.label}
+            </button>
+          )
+        ),
+      )}
+    </div>
+  );
+}
+
+/** A diagnosis may change or vanish while its action runs, so the dialog lives outside of it. */
+export function RemedyDialog() {
+  const [action, setAction] = useState<Action>();
+  useEffect(() => {
+    const open = (event: Event) => setAction((event as MessageEvent).data);
+    choices.addEventListener("choice", open);
+    return () => choices.removeEventListener("choice", open);
+  }, []);
+  return (
+    action && (
+      <Dialog title={action.label} onClose={() => setAction(undefined)}>
+        {action.form}
+      </Dialog>
+    )
+  );
+}

@@ -1,0 +1,66 @@
+using LogCluster.Admin.Health;
+using LogCluster.Rules.Diagnosis;
+using LogCluster.WebConsole.Api;
+using LogCluster.Wording;
+
+namespace LogCluster.Server.Tests;
+
+/// <summary>The buttons and the sentences of the console's diagnoses.</summary>
+public sealed class RemediesTests
+{
+    [Theory]
+    [InlineData(Condition.Stuck, "Skip orders 2 billing; ShowRecords orders 2 5")]
+    [InlineData(Condition.Crashing, "Skip orders 2 billing; ShowRecords orders 2 5")]
+    [InlineData(Condition.Held, "Release billing")]
+    [InlineData(Condition.OpenTransaction, "Abort checkout")]
+    [InlineData(Condition.Expiring, "Configure orders retention.ms -1; Configure orders retention.bytes -1")]
+    [InlineData(Condition.BeyondEnd, "Reset orders 2 billing latest")]
+    [InlineData(Condition.LostRecords, "Reset orders 2 billing earliest")]
+    [InlineData(Condition.TooSlow, "ShowRecords orders 2 5; Reset orders billing latest")]
+    [InlineData(Condition.Healthy, "")]
+    public void A_verdict_fills_in_its_action(Condition condition, string expected) => Assert.Equal(expected, ButtonsOf(condition));
+
+    [Fact]
+    public void Only_a_rebalance_is_a_problem_without_a_button() =>
+        Assert.Equal([Condition.Rebalancing], Enum.GetValues<Condition>().Where(one => one >= Condition.Held && ButtonsOf(one) is ""));
+
+    [Fact]
+    public void A_finding_fills_in_its_action()
+    {
+        Assert.Equal(
+            "Move t 0; Move t 1; Move t 2",
+            ButtonsOf(new Finding.UnderReplicated([new("t", 0), new("t", 1), new("t", 2), new("t", 3)]))
+        );
+        Assert.Equal("Move t 1, 2", ButtonsOf(new Finding.TooFewReplicas("t", 1, "key", [1, 2])));
+        Assert.Equal("CancelMove t", ButtonsOf(new Finding.Moving([new("t", 0), new("t", 1)])));
+        Assert.Equal("Configure t cleanup.policy compact", ButtonsOf(new Finding.NotCompacted("t", "delete")));
+        Assert.Equal("Abort checkout", ButtonsOf(new Finding.TransactionLate("checkout", 900, 1)));
+        Assert.Equal("CreateTopic t", ButtonsOf(new Finding.TopologyNotReady("g", ["t"])));
+        Assert.Equal("ElectUnclean", ButtonsOf(new Finding.UncleanElectionPossible([3])));
+        Assert.Equal("ShowPartitions t", ButtonsOf(new Finding.Leaderless([new("t", 0)])));
+    }
+
+    [Fact]
+    public void Counts_agree_with_their_nouns()
+    {
+        Assert.Equal("all 259 partitions have a leader", FindingText.Of(new Finding.LeadersElected(259)));
+        Assert.Equal("both exchanges deliver on time", FindingText.Of(new Finding.ExchangesOnTime(2)));
+        Assert.Equal("1 group, 1 with members", FindingText.Of(new Finding.GroupsCounted(1, 1, 0)));
+    }
+
+    private static string ButtonsOf(Condition condition)
+    {
+        var sample = new PartitionSample(new(new("orders", 2), 3, 9, 4, 60), 5, 9) { Retention = new(1_000, HasSizeLimit: true) };
+        return TextOf(Remedies.Of(new(new("billing", 0, [], [sample]), condition, [new(sample, condition, null)]), "checkout"));
+    }
+
+    private static string ButtonsOf(Finding finding) => TextOf(Remedies.Of(finding));
+
+    private static string TextOf(Remedy[] remedies) =>
+        string.Join(
+            "; ",
+            remedies.Select(one =>
+                string.Join(' ', new[] { $"{one.Kind}", one.Topic, $"{one.Partition}", one.Name, one.Value }.Where(word => word.Length > 0))
+            )
+        );
+}
