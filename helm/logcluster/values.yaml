@@ -125,6 +125,16 @@ console:
   tls: auto
   # The host names under which browsers open it, such as that of your Ingress.
   hosts: []
+  # The name of the cluster on each page. Empty for the id of the cluster.
+  name: ""
+  # Refuses every change, whatever rights its user has.
+  readOnly: false
+  # The URL of an OpenID Connect provider at which users log in. If any listener has logins, one needs the authentication oauth.
+  oidcIssuer: ""
+  # The name of the console at that provider.
+  oidcClientId: logcluster
+  # The name of a Secret whose key clientSecret has the secret of that client. Empty for a public client.
+  oidcSecret: ""
 
 amqp:
   # The name of the listener whose TLS and users RabbitMQ's clients get, at the Service NAME-amqp on port 5672, or 5671 with TLS. Empty for no AMQP.

@@ -11,9 +11,13 @@ public static class LogClusterBuilderExtensions
     private const int InternalPort = 19092;
     private const int AmqpPort = 5672;
     private const int ManagementPort = 15672;
+    private const int ConsolePort = 9292;
+    private const string ConsoleEndpoint = "console";
+    private const string ConsolePrefix = "LOGCLUSTER_LOGCLUSTER_CONSOLE_";
 
     /// <summary>
     /// Adds a container with one node, without TLS or logins. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
+    /// The web console is on the endpoint <c>console</c>.
     /// </summary>
     /// <param name="builder">The app host.</param>
     /// <param name="name">The name of the resource, and of its connection string.</param>
@@ -36,6 +40,9 @@ public static class LogClusterBuilderExtensions
             .WithImage(image)
             .WithEndpoint(port, PrimaryPort, name: LogClusterResource.PrimaryName)
             .WithEndpoint(targetPort: InternalPort, name: LogClusterResource.InternalName)
+            .WithHttpEndpoint(targetPort: ConsolePort, name: ConsoleEndpoint)
+            .WithEnvironment(ConsolePrefix + "LISTENER", $"0.0.0.0:{Text(ConsolePort)}")
+            .WithEnvironment(ConsolePrefix + "NAME", name)
             .WithEnvironment("KAFKA_LISTENERS", $"PLAINTEXT://:{Text(PrimaryPort)},INTERNAL://:{Text(InternalPort)}")
             .WithEnvironment("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT")
             .WithEnvironment("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL")
@@ -96,6 +103,31 @@ public static class LogClusterBuilderExtensions
             .WithEnvironment("LOGCLUSTER_AMQP_LISTENERS", $"PLAINTEXT://:{Text(AmqpPort)}")
             .WithEnvironment("LOGCLUSTER_AMQP_MANAGEMENT_LISTENER", $"0.0.0.0:{Text(ManagementPort)}");
         return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node)).WithHealthCheck($"{node.Name}_check");
+    }
+
+    /// <summary>Makes the console ask for a login through OpenID Connect. The ports for clients stay open.</summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="issuer">The URL of the provider, which both the browser and the container must reach.</param>
+    /// <param name="clientId">The name of the console at the provider.</param>
+    /// <param name="clientSecret">Its secret; null for a public client.</param>
+    /// <param name="port">The console's port on the host. Register <c>http://localhost:PORT/login</c> as the redirect URI.</param>
+    /// <returns>The resource, for further calls.</returns>
+    public static IResourceBuilder<LogClusterResource> WithConsoleLogin(
+        this IResourceBuilder<LogClusterResource> builder,
+        string issuer,
+        string clientId,
+        IResourceBuilder<ParameterResource>? clientSecret = null,
+        int port = ConsolePort
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrEmpty(issuer);
+        ArgumentException.ThrowIfNullOrEmpty(clientId);
+        builder
+            .WithEndpoint(ConsoleEndpoint, endpoint => endpoint.Port = port)
+            .WithEnvironment(ConsolePrefix + "OIDC_ISSUER", issuer)
+            .WithEnvironment(ConsolePrefix + "OIDC_CLIENT_ID", clientId);
+        return clientSecret is null ? builder : builder.WithEnvironment(ConsolePrefix + "OIDC_CLIENT_SECRET", clientSecret);
     }
 
     /// <summary>Keeps the records between runs, in a named volume.</summary>

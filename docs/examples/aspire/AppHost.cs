@@ -25,4 +25,6 @@ foreach (var name in new[] { shop, worker, monitor }.Select(program => program.R
         break;
 }
 
+using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+Console.WriteLine(await http.GetStringAsync($"{kafka.GetEndpoint("console").Url}/api/topics/orders"));
 await app.StopAsync();

@@ -1,5 +1,6 @@
 # Clients connect to localhost:9092, 9093 and 9094 from the host, and to port 19092 of the nodes from other services.
 # RabbitMQ's clients connect to any of localhost:5672, 5673 and 5674, and to port 5672 of the nodes.
+# The consoles are at http://localhost:9292, 9293 and 9294. With OIDC_ISSUER set, they ask for a login through OpenID Connect.
 name: logcluster-three-nodes
 x-settings: &settings
   LOGCLUSTER_LISTENERS: HOST://:9092,PLAINTEXT://:19092,CONTROLLER://:19093
@@ -10,11 +11,16 @@ x-settings: &settings
   LOGCLUSTER_AMQP_LISTENERS: PLAINTEXT://:5672
   LOGCLUSTER_DEFAULT_REPLICATION_FACTOR: 3
   LOGCLUSTER_MIN_INSYNC_REPLICAS: 2
+  LOGCLUSTER_LOGCLUSTER_CONSOLE_LISTENER: 0.0.0.0:9292
+  LOGCLUSTER_LOGCLUSTER_CONSOLE_NAME: three-nodes
+  LOGCLUSTER_LOGCLUSTER_CONSOLE_OIDC_ISSUER: ${OIDC_ISSUER:-}
+  LOGCLUSTER_LOGCLUSTER_CONSOLE_OIDC_CLIENT_ID: ${OIDC_CLIENT_ID:-logcluster}
+  LOGCLUSTER_LOGCLUSTER_CONSOLE_OIDC_CLIENT_SECRET: ${OIDC_CLIENT_SECRET:-}
   LOGCLUSTER_BOOTSTRAP: localhost:19092 # for logctl in these containers
 services:
   node1:
     image: ${IMAGE:-logcluster:0.9.0}
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:9292:9292"]
     volumes: ["node1:/var/lib/logcluster"]
     environment:
       <<: *settings
@@ -22,7 +28,7 @@ services:
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9092,PLAINTEXT://node1:19092,CONTROLLER://node1:19093
   node2:
     image: ${IMAGE:-logcluster:0.9.0}
-    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672"]
+    ports: ["127.0.0.1:9093:9092", "127.0.0.1:5673:5672", "127.0.0.1:9293:9292"]
     volumes: ["node2:/var/lib/logcluster"]
     environment:
       <<: *settings
@@ -30,7 +36,7 @@ services:
       LOGCLUSTER_ADVERTISED_LISTENERS: HOST://127.0.0.1:9093,PLAINTEXT://node2:19092,CONTROLLER://node2:19093
   node3:
     image: ${IMAGE:-logcluster:0.9.0}
-    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672"]
+    ports: ["127.0.0.1:9094:9092", "127.0.0.1:5674:5672", "127.0.0.1:9294:9292"]
     volumes: ["node3:/var/lib/logcluster"]
     environment:
       <<: *settings

@@ -177,6 +177,11 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $scheme := ternary "" "https://" (empty (include "logcluster.consoleHasTls" $root)) -}}
 {{- $_ := set $own "logcluster.console.listener" (print $scheme (ternary "127.0.0.1:9292" "0.0.0.0:9292" (empty $root.Values.console.service))) -}}
 {{- $_ := set $own "logcluster.console.hosts" (include "logcluster.consoleHosts" $root) -}}
+{{- with $root.Values.console -}}
+{{- range $key, $value := dict "name" .name "read.only" .readOnly "oidc.issuer" .oidcIssuer "oidc.client.id" (and .oidcIssuer .oidcClientId) -}}
+{{- if $value }}{{ $_ := set $own (print "logcluster.console." $key) (toString $value) }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- with and $isBroker (include "logcluster.amqp" $root | fromYaml) -}}
 {{- $_ := set $own "amqp.listeners" (printf "%s://:%v" (upper $root.Values.amqp.listener) .ports.amqp) -}}

@@ -50,6 +50,10 @@ spec:
           env: {{- include "logcluster.env" $ | nindent 12 }}
             # For "kubectl exec", which then needs no address.
             - {name: LOGCLUSTER_BOOTSTRAP, value: "{{ $name }}-nodes.{{ $.Release.Namespace }}.svc:{{ include "logcluster.dialed" (list $ "replication") }}"}
+            {{- with ($.Values.console).oidcSecret }}
+            - name: LOGCLUSTER_LOGCLUSTER_CONSOLE_OIDC_CLIENT_SECRET
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: clientSecret}}
+            {{- end }}
             {{- if has $.Values.topologySpread.key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") }}
             # Kubernetes copies the label from the machine since 1.35; before that the rack stays empty.
             - name: LOGCLUSTER_BROKER_RACK

@@ -146,6 +146,23 @@ public sealed class RenderingTests
         Assert.Contains(objects, one => one.Text.Contains("logcluster.ssl.nodes.share.key=true", StringComparison.Ordinal));
     }
 
+    [HelmFact]
+    public async Task The_console_gets_its_name_its_mode_and_its_provider()
+    {
+        var objects = await RenderAsync(
+            "console.enabled=true,console.name=eu,console.readOnly=true,console.oidcIssuer=https://id.example,console.oidcSecret=sso"
+        );
+        string[] expected =
+        [
+            "console.name=eu",
+            "console.read.only=true",
+            "oidc.issuer=https://id.example",
+            "oidc.client.id=logcluster",
+            "\"sso\", key: clientSecret",
+        ];
+        Assert.All(expected, text => Assert.Contains(objects, one => one.Text.Contains(text, StringComparison.Ordinal)));
+    }
+
     private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
     {
         var manifest = await Helm.Run("template", "mine", chart ?? Helm.Chart, "--namespace", "shop", "--set", values).OutputAsync();
