@@ -37,7 +37,9 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         var entry = await FindAsync(name, cancellation);
         var known = entry.Addresses;
         if (known.Count == 0)
-            throw new SocketException((int)entry.Error, entry.LookUp.IsCompleted ? null : "The name server has not responded yet");
+            throw entry.LookUp.IsCompleted
+                ? new SocketException((int)entry.Error)
+                : new SocketException((int)entry.Error, "The name server has not responded yet");
         var (address, connection) = await new AddressRace<T>(connect, time).RunAsync(
             () => entry.Addresses.Union(known, StringComparer.Ordinal).OrderBy(address => address != entry.LastReached),
             cancellation

@@ -49,6 +49,13 @@ public sealed class HostNamesTests
     }
 
     [Fact]
+    public void An_unknown_name_is_reported_as_such()
+    {
+        Change();
+        Assert.Equal("Cannot connect to name:9092: Name or service not known.", Fail().Message);
+    }
+
+    [Fact]
     public void A_new_connection_follows_its_name()
     {
         Connect();
