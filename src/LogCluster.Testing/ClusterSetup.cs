@@ -14,7 +14,9 @@ namespace LogCluster.Testing;
 internal sealed class ClusterSetup
 {
     private const int NodeCountMax = 9;
-    private const int GroupIntervalMs = 100;
+
+    /// <summary>No shorter, because librdkafka also takes the interval as the timeout of its next heartbeat.</summary>
+    private const int HeartbeatIntervalMs = 1_000;
 
     private readonly TestClusterOptions _options;
 
@@ -138,8 +140,8 @@ internal sealed class ClusterSetup
         foreach (var protocol in (string[])["consumer", "share", "streams"])
         {
             // A partition needs two heartbeats to change its owner.
-            yield return ($"group.{protocol}.heartbeat.interval.ms", GroupIntervalMs);
-            yield return ($"group.{protocol}.min.heartbeat.interval.ms", GroupIntervalMs);
+            yield return ($"group.{protocol}.heartbeat.interval.ms", HeartbeatIntervalMs);
+            yield return ($"group.{protocol}.min.heartbeat.interval.ms", HeartbeatIntervalMs);
             yield return ($"group.{protocol}.assignment.interval.ms", 0);
         }
 
@@ -165,7 +167,7 @@ internal sealed class ClusterSetup
             ["bootstrap.servers"] = bootstrapServers,
             ["security.protocol"] = Protocol,
             // Not heartbeat.interval.ms: with it, librdkafka refuses group.protocol=consumer.
-            ["auto.commit.interval.ms"] = $"{GroupIntervalMs}",
+            ["auto.commit.interval.ms"] = "100",
         };
         if (CaCertificatePem is not null)
             settings["ssl.ca.pem"] = CaCertificatePem;

@@ -50,14 +50,14 @@ public sealed class ConsumerWaitTests
     }
 
     [Fact]
-    public async Task Commits_and_heartbeats_come_every_100_ms_unless_a_test_says_otherwise()
+    public async Task Commits_and_heartbeats_come_sooner_than_in_production_unless_a_test_says_otherwise()
     {
         await using var kafka = await TestCluster.StartAsync(new() { Settings = { ["group.streams.heartbeat.interval.ms"] = "5000" } });
         using var admin = new AdminClientBuilder(kafka.ClientConfig()).Build();
         var settings = (await admin.DescribeConfigsAsync([new() { Type = ResourceType.Broker, Name = "1" }]))[0].Entries;
         Assert.Equal(100, new ConsumerConfig(kafka.ClientConfig()).AutoCommitIntervalMs);
-        Assert.Equal("100", settings["group.consumer.heartbeat.interval.ms"].Value);
-        Assert.Equal("100", settings["group.share.heartbeat.interval.ms"].Value);
+        Assert.Equal("1000", settings["group.consumer.heartbeat.interval.ms"].Value);
+        Assert.Equal("1000", settings["group.share.heartbeat.interval.ms"].Value);
         Assert.Equal("5000", settings["group.streams.heartbeat.interval.ms"].Value);
         Assert.Equal("0", settings["group.consumer.assignment.interval.ms"].Value);
     }
