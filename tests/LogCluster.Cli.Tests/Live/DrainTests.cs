@@ -139,7 +139,7 @@ public sealed class DrainTests
             ).Succeeded();
         foreach (var node in new[] { 3, 2 })
             Assert.Contains(
-                "1 are moving",
+                "1 still under way",
                 (await logctl.RunAsync($"cluster drain {node} --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors,
                 StringComparison.Ordinal
             );

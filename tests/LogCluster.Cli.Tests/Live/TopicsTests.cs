@@ -19,7 +19,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         var described = (await Logctl.RunAsync($"topics describe {name} -o jsonl")).Succeeded().Objects;
         Assert.Equal([0, 1, 2], described.Select(partition => partition.GetProperty("partition").GetInt32()));
         Assert.Contains(
-            "nothing was deleted",
+            "nothing was changed",
             (await Logctl.RunAsync($"topics delete {name}")).Succeeded().Errors,
             StringComparison.OrdinalIgnoreCase
         );
@@ -155,6 +155,6 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("topics alter x", "Specify a change")]
     [InlineData("topics list --output xml", "table, json, jsonl, csv")]
     [InlineData("topics list --timeout 0", "from 1s to 1h")]
-    [InlineData("topics describe --watch never", "number of seconds")]
+    [InlineData("topics describe --watch never", "use a duration")]
     public async Task A_wrong_command_line_does_nothing(string typed, string because) => (await Logctl.RunAsync(typed)).Failed(2, because);
 }
