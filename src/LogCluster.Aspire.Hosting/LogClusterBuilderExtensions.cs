@@ -102,7 +102,8 @@ public static class LogClusterBuilderExtensions
             .WithHttpEndpoint(targetPort: ManagementPort, name: "management")
             .WithEnvironment("LOGCLUSTER_AMQP_LISTENERS", $"PLAINTEXT://:{Text(AmqpPort)}")
             .WithEnvironment("LOGCLUSTER_AMQP_MANAGEMENT_LISTENER", $"0.0.0.0:{Text(ManagementPort)}");
-        return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node)).WithHealthCheck($"{node.Name}_check");
+        // It inherits the health check of its parent. With the same check twice, it would never become healthy.
+        return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node));
     }
 
     /// <summary>Makes the console ask for a login through OpenID Connect. The ports for clients stay open.</summary>

@@ -1,5 +1,6 @@
 using Aspire.Hosting.ApplicationModel;
 using Confluent.Kafka;
+using Confluent.Kafka.Admin;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Aspire.Hosting;
@@ -25,12 +26,24 @@ internal sealed class TopicsHealthCheck(LogClusterResource resource) : IHealthCh
             foreach (
                 var topic in resource.Topics.ExceptBy(existing.Select(topic => topic.Topic), topic => topic.Name, StringComparer.Ordinal)
             )
-                await admin.CreateTopicsAsync([topic], new() { RequestTimeout = Timeout });
+                await CreateAsync(admin, topic);
             return HealthCheckResult.Healthy();
         }
         catch (KafkaException e)
         {
             return HealthCheckResult.Unhealthy(e.Message, e);
+        }
+    }
+
+    private static async Task CreateAsync(IAdminClient admin, TopicSpecification topic)
+    {
+        try
+        {
+            await admin.CreateTopicsAsync([topic], new() { RequestTimeout = Timeout });
+        }
+        catch (CreateTopicsException e) when (e.Results[0].Error.Code == ErrorCode.TopicAlreadyExists)
+        {
+            // The resource for AMQP runs this check at the same time.
         }
     }
 }
