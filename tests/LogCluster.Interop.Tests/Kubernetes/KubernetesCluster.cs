@@ -81,6 +81,9 @@ public sealed class KubernetesCluster : IAsyncLifetime
         await new Tool("chmod", "-R", "a+rX", _directory).RunAsync();
         await File.WriteAllLinesAsync(Path.Combine(_directory, "images.yaml"), images);
         await MachinesAsync("up", "--images", Path.Combine(_directory, "images.yaml"));
+        // A bridge without an address of its own takes the lowest of its ports. When a job came or went, the pods would send to the former
+        // one, and a client would miss that a stopping node has closed its connection.
+        await new Tool("ip", "link", "set", "kubemini0", "address", "02:00:00:00:00:01").RunAsync();
         Environment.SetEnvironmentVariable("KUBECONFIG", Path.Combine(_directory, "kubernetes", "kubeconfig"));
     }
 
