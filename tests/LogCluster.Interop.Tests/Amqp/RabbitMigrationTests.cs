@@ -100,6 +100,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
 
         var start = new ProcessStartInfo(Executables.Logctl, Words(from, to, ["--execute"]))
         {
+            UseShellExecute = false,
             RedirectStandardError = true,
             RedirectStandardOutput = true,
         };
