@@ -88,7 +88,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         await File.WriteAllTextAsync(file, $$$"""[{"name": "{{{name}}}", "partitions": 1}]""");
         (await Logctl.RunAsync($"topics apply {file}")).Failed(1, "cannot have fewer");
         await File.WriteAllTextAsync(file, """[{"name": "wide", "replicas": 9}]""");
-        (await Logctl.RunAsync($"topics apply {file} --wait 1s")).Failed(1, "Waiting for brokers");
+        (await Logctl.RunAsync($"topics apply {file} --wait 5s")).Failed(1, "Waiting for brokers");
         await File.WriteAllTextAsync(file, """[{"nme": "t"}]""");
         (await Logctl.RunAsync($"topics apply {file}")).Failed(1, "no nme");
         File.Delete(file);
