@@ -72,7 +72,7 @@ public sealed class LogVerifyTests(GoldenDirectories golden) : IClassFixture<Gol
     {
         var data = golden.DataOf("killed/damaged", 1);
         (await new Logctl().RunAsync($"log verify {data}/plain-0")).Succeeded();
-        var result = (await new Logctl().RunAsync($"log verify {data}/garbage-0/ -o jsonl")).Failed(1, "1 partitions");
+        var result = (await new Logctl().RunAsync($"log verify {data}/garbage-0/ -o jsonl")).Failed(1, "1 partition,");
         Assert.All(result.Objects, fault =>
             Assert.Contains("/garbage-0/", fault.GetProperty("file").GetString(), StringComparison.Ordinal)
         );
