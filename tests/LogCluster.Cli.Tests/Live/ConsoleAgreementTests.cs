@@ -334,7 +334,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
     {
         var dryRun = (await Logctl.RunAsync($"{typed} -o jsonl")).Failed(0, expected);
         var preview = await _console.GetAsync(path);
-        var printed = dryRun.Errors.Split('\n').Where(line => line.Split(' ')[0] is not ("" or "Nothing" or "Waiting"));
+        var printed = dryRun.Errors.Split('\n').Where(line => line.Split(' ')[0] is not ("" or "Nothing" or "Waiting" or "Would"));
         Assert.Equal(printed, preview.GetProperty("warnings").EnumerateArray().Select(warning => warning.GetString()!));
         return (dryRun.Objects, preview);
     }
