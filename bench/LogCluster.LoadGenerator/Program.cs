@@ -48,4 +48,6 @@ if (Array.IndexOf(args, "flushes") is var flushes and > 0)
     return await FlushSuite.RunAsync(SuiteOptions.Parse(args[..flushes]), args[(flushes + 1)..]);
 if (Array.IndexOf(args, "workloads") is var workloads and > 0)
     return await WorkloadSuite.RunAsync(SuiteOptions.Parse(args[..workloads]), args[(workloads + 1)..]);
+if (args is [.., "plot"])
+    return RatioPlot.Save();
 return await Suite.RunAsync(SuiteOptions.Parse(args));

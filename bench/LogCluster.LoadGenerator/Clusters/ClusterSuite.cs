@@ -15,7 +15,7 @@ internal static class ClusterSuite
     private const int Nodes = 3;
     private const int RecordBytes = 1_000;
     private const int RecordsPerSecond = 1_000;
-    private const int Kills = 5;
+    private const int Kills = 3;
     private const string Steady = "steady";
 
     /// <summary>One for each node, so that each is a leader.</summary>

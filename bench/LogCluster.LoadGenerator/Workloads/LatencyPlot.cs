@@ -8,9 +8,6 @@ namespace LogCluster.LoadGenerator.Workloads;
 /// </summary>
 internal static class LatencyPlot
 {
-    private const int Width = 720;
-    private const int Height = 400;
-    private const string Font = "DejaVu Sans";
     private static readonly double[] Shares = [0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.998, 0.999, 0.9995, 0.9998, 0.9999];
     private static readonly double[] LabelledShares = [0.5, 0.9, 0.99, 0.999, 0.9999];
     private static readonly double[] LabelledMilliseconds = [0.1, 1, 10, 100, 1_000, 10_000];
@@ -19,7 +16,7 @@ internal static class LatencyPlot
     public static void Save(Workload workload, Dictionary<string, List<WorkloadFigures>> rounds, string directory)
     {
         using var plot = new Plot();
-        plot.Font.Set(Font);
+
         var colors = new[] { Colors.SeaGreen, Colors.DarkOrange };
         foreach (var ((cluster, figures), color) in rounds.Zip(colors))
         {
@@ -34,9 +31,7 @@ internal static class LatencyPlot
         plot.Axes.Left.SetTicks([.. LabelledMilliseconds.Select(Math.Log10)], [.. LabelledMilliseconds.Select(Text)]);
         // The lines rise to the right.
         plot.ShowLegend(Alignment.LowerRight);
-        // Verdana has the same widths, where the reader lacks the font.
-        var svg = plot.GetSvgXml(Width, Height).Replace($"\"{Font}\"", $"\"{Font}, Verdana, sans-serif\"", StringComparison.Ordinal);
-        File.WriteAllText(Path.Combine(directory, $"{workload.Name}.svg"), svg);
+        PlotFile.Save(plot, Path.Combine(directory, $"{workload.Name}.svg"));
     }
 
     private static void Add(Plot plot, string name, Latencies latencies, Color color, LinePattern pattern)
