@@ -69,8 +69,7 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
             );
     }
 
-    private static string Count(List<TopicPartition> partitions) =>
-        partitions.Count == 1 ? "1 partition" : $"{partitions.Count} partitions";
+    private static string Count(List<TopicPartition> partitions) => Plural.Of(partitions.Count, "partition");
 
     private static string Names(List<TopicPartition> partitions) => Excerpt.OfNames(partitions.ConvertAll(partition => $"{partition}"));
 }

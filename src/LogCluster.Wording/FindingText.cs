@@ -15,16 +15,16 @@ public static class FindingText
             Finding.NoService => "Clients cannot read or write",
             Finding.NoBroker f => Advice.Explain(f.Cause).TrimEnd('.'),
             Finding.CheckFailed f => $"could not be checked: {Advice.Explain(f.Cause).TrimEnd('.')}",
-            Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {Units.Count(f.Total, "broker")} at the advertised address",
+            Finding.BrokersUnreachable f => $"Clients cannot reach {f.Count} of {Plural.Of(f.Total, "broker")} at the advertised address",
             Finding.ClientsServed => "Clients can read and write",
             Finding.PartitionsUnusable f =>
-                $"Clients cannot write to {f.Unwritable} of {Units.Count(f.Total, "partition")}{AlsoUnreadable(f)}",
+                $"Clients cannot write to {f.Unwritable} of {Plural.Of(f.Total, "partition")}{AlsoUnreadable(f)}",
             Finding.Leaderless f => Partitions(f.Partitions, "without a leader"),
             Finding.BelowMinInSync f => Partitions(f.Partitions, "below min.insync.replicas, so acks=all fails"),
             Finding.UnderReplicated f => Partitions(f.Partitions, f.Partitions.Count == 1 ? "is under-replicated" : "are under-replicated"),
             Finding.LeadersElected f => f.Count == 0 ? "no partitions yet" : All(f.Count, "partition", "has a leader", "have a leader"),
             Finding.CoordinatorsOffline f => (f.Count == f.Total ? "" : $"some {f.Kind.Noun}s ")
-                + $"could not be checked: no leader for {f.Count} of {Units.Count(f.Total, "partition")} of {f.Kind.Topic}",
+                + $"could not be checked: no leader for {f.Count} of {Plural.Of(f.Total, "partition")} of {f.Kind.Topic}",
             Finding.InDoubt f => $"{f.Count} of them wait{(f.Count == 1 ? "s" : "")} for {Brokers(f.Absent)}: "
                 + "after recover-quorum or a restore, any replica may have the most records",
             Finding.UncleanElectionPossible f => $"to go on without {Brokers(f.Absent)}, and lose the records that no other broker has: "
@@ -48,7 +48,7 @@ public static class FindingText
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds
                 ? $"controller {f.Id} last fetched from the leader {Units.Duration(seconds)} ago"
                 : $"controller {f.Id} has not fetched from the leader",
-            Finding.BrokersInService f => $"{Units.Count(f.Count, "broker")} in service"
+            Finding.BrokersInService f => $"{Plural.Of(f.Count, "broker")} in service"
                 + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
@@ -67,17 +67,17 @@ public static class FindingText
             Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "
                 + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "the state of transactions")
                 + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
-            Finding.TooFewReplicas f => $"{f.Topic} has {Units.Count(f.Count, "replica")}, but {f.Key} is {f.Wanted.Count}. "
+            Finding.TooFewReplicas f => $"{f.Topic} has {Plural.Of(f.Count, "replica")}, but {f.Key} is {f.Wanted.Count}. "
                 + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
             Finding.TransactionsUnknown => "this cluster does not list its transactions",
             Finding.NoLateTransaction => "no transaction is overdue",
             Finding.TransactionLate f => $"{f.Id} has been open for {Units.Duration(f.OpenSeconds)}, "
-                + $"and read_committed consumers cannot read {Units.Count(f.WaitingCount, "record")} behind it",
+                + $"and read_committed consumers cannot read {Plural.Of(f.WaitingCount, "record")} behind it",
             Finding.NoTakeover => "no active controller responds, so no other node could take over",
             Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),
             Finding.MustNotStop f => f.Reason,
             Finding.GroupsCounted { Count: 0 } => "no groups yet",
-            Finding.GroupsCounted f => $"{Units.Count(f.Count, "group")}, {f.Active} with members"
+            Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with members"
                 + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
             Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
@@ -87,14 +87,14 @@ public static class FindingText
                         : "a topic is missing, or joined topics differ in their partitions; the application logs which"
                 ),
 
-            Finding.MessagesWait f => $"records of {f.Owner} wait: {f.Reason}",
+            Finding.MessagesWait f => $"records of {(f.Work.IsTopic ? "exchange" : "group")} {f.Work.Name} wait: {f.Reason}",
             Finding.RightLost f => $"an owner of {f.Work} has lost a right: {f.Denial}. Grant it, or repeat the setting as another user",
             Finding.Ownerless f => $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. "
                 + "Repeat that setting as the user that should own it",
-            Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Units.Count(f.Count, "cron message")} without an owner. "
+            Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "
                 + $"Send {Them(f.Count)} again",
             Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
-            Finding.ExchangeNotDrained f => $"exchange {f.Name} has {Units.Count(f.Count, "message")} that Kafka would never deliver. "
+            Finding.ExchangeNotDrained f => $"exchange {f.Name} has {Plural.Of(f.Count, "message")} that Kafka would never deliver. "
                 + $"Wait for {Them(f.Count)} or cancel {Them(f.Count)}: logctl exchanges pending {f.Name}",
             Finding.ExchangesDrained f =>
                 "these exchanges are drained; keep their producers stopped, because Kafka only stores their records: "
@@ -142,5 +142,5 @@ public static class FindingText
     private static string Brokers(IReadOnlyList<int> ids) => $"broker{(ids.Count == 1 ? "" : "s")} {string.Join(", ", ids)}";
 
     private static string Partitions(IReadOnlyList<TopicPartition> ids, string state) =>
-        $"{Units.Count(ids.Count, "partition")} {state}: {Excerpt.OfNames([.. ids.Select(id => $"{id}")])}";
+        $"{Plural.Of(ids.Count, "partition")} {state}: {Excerpt.OfNames([.. ids.Select(id => $"{id}")])}";
 }

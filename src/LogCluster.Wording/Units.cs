@@ -46,7 +46,7 @@ public static partial class Units
         foreach (var (name, unitMs) in TimeUnits)
         {
             if (durationMs / unitMs is > 0 and var count)
-                parts.Add(name == "day" ? Count(count, name) : $"{count} {name}");
+                parts.Add(name == "day" ? Plural.Of(count, name) : $"{count} {name}");
             durationMs %= unitMs;
         }
 
@@ -78,10 +78,6 @@ public static partial class Units
         UnitMsOf(key) * TimeSpan.TicksPerMillisecond is { } unit && ParseDuration(value.Trim()) is { Ticks: var ticks } && ticks % unit == 0
             ? (ticks / unit).ToString(CultureInfo.InvariantCulture)
             : value;
-
-    /// <summary>A number with its noun, such as <c>1 record</c> or <c>2 records</c>. Null becomes <c>some records</c>.</summary>
-    public static string Count(long? count, string noun) =>
-        $"{count as object ?? "some"} {noun}{(count == 1 ? "" : noun is [.., 'c', 'h'] ? "es" : "s")}";
 
     /// <summary>Prints a size in powers of 1000, as disks are sold.</summary>
     public static string Size(long bytes)

@@ -106,5 +106,5 @@ public sealed record VerdictText(string Sentence, string? Next)
             ? $", where the key {Excerpt.Of(Encoding.UTF8.GetString(key.Key))} has {key.Share * 100:0} % of the records"
             : "";
 
-    private static string Records(long? count) => Units.Count(count, "record");
+    private static string Records(long? count) => Plural.Of(count, "record");
 }

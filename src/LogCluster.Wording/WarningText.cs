@@ -21,16 +21,16 @@ public static class WarningText
                 ),
             PlanWarning.ReplicasCopied w =>
                 $"The brokers copy {Units.Size(w.Bytes)}. The old replicas stay until the new ones are in sync.",
-            PlanWarning.FewerReplicas w => $"This leaves only {Units.Count(w.Count, "replica")}. Check that min.insync.replicas allows it.",
+            PlanWarning.FewerReplicas w => $"This leaves only {Plural.Of(w.Count, "replica")}. Check that min.insync.replicas allows it.",
             PlanWarning.LeadersUnclean =>
                 "The records that only the missing brokers have are lost for good. If you can, start those instead.",
             PlanWarning.GroupCreated w =>
                 $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
             PlanWarning.PositionMoves(0, 0) => "The group stays where it is.",
-            PlanWarning.PositionMoves(var skipped, 0) => $"The group skips {Units.Count(skipped, "record")}.",
-            PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Units.Count(repeated, "record")} again.",
+            PlanWarning.PositionMoves(var skipped, 0) => $"The group skips {Plural.Of(skipped, "record")}.",
+            PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Plural.Of(repeated, "record")} again.",
             PlanWarning.PositionMoves w =>
-                $"The group skips {Units.Count(w.SkippedCount, "record")}, and reads {Units.Count(w.RepeatedCount, "record")} again.",
+                $"The group skips {Plural.Of(w.SkippedCount, "record")}, and reads {Plural.Of(w.RepeatedCount, "record")} again.",
             PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
                 + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}.",
             PlanWarning.MovedSinceChange =>
@@ -38,17 +38,17 @@ public static class WarningText
                     + "The undo discards that, too.",
             PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves go on reading.",
             PlanWarning.RecordsDeleted w =>
-                $"This deletes up to {Units.Count(w.Count, "record")} in {Units.Count(w.PartitionCount, "partition")}."
+                $"This deletes up to {Plural.Of(w.Count, "record")} in {Plural.Of(w.PartitionCount, "partition")}."
                     + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")} You cannot undo it.",
             PlanWarning.InternalTopicDeleted { Topic: CoordinatorKind.GroupTopic } w =>
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
             PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
             PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
-            PlanWarning.GroupsUnchecked w => $"{Units.Count(w.Count, "group")} could not be checked, and may lose offsets here.",
+            PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records."
-                + (w.ExpiringCount is { } count ? $" Older than that now: {Units.Count(count, "record")}." : ""),
+                + (w.ExpiringCount is { } count ? $" Older than that now: {Plural.Of(count, "record")}." : ""),
             PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",
             PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} gets these records, unless you name another target.",
             PlanWarning.ProducerFenced(var open) =>

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Health;
 using LogCluster.Rules.Diagnosis;
 using LogCluster.WebConsole.Api;
@@ -36,6 +37,8 @@ public sealed class RemediesTests
         Assert.Equal("Configure t cleanup.policy compact", ButtonsOf(new Finding.NotCompacted("t", "delete")));
         Assert.Equal("Abort checkout", ButtonsOf(new Finding.TransactionLate("checkout", 900, 1)));
         Assert.Equal("CreateTopic t", ButtonsOf(new Finding.TopologyNotReady("g", ["t"])));
+        Assert.Equal("ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), "its target is missing")));
+        Assert.Equal("ShowGroup g", ButtonsOf(new Finding.Ownerless(ResourceName.Group("g"), ["t"])));
         Assert.Equal("ElectUnclean", ButtonsOf(new Finding.UncleanElectionPossible([3])));
         Assert.Equal("ShowPartitions t", ButtonsOf(new Finding.Leaderless([new("t", 0)])));
     }

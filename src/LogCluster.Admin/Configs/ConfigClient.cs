@@ -168,6 +168,8 @@ public sealed record ResourceName(sbyte Type, string Name)
 
     public bool IsBroker => Type == BrokerType;
 
+    public bool IsTopic => Type == TopicType;
+
     public static ResourceName Group(string name) => Find("group", name)!;
 
     public static ResourceName Topic(string name) => new(TopicType, name);

@@ -22,7 +22,7 @@ internal static class ExchangeChecks
             var reasons = status is { Obstacles: [], LateMs: > LateMs }
                 ? [$"it is {status.LateMs / 1000} s behind, because of a backlog, a quota or an open transaction"]
                 : status.Obstacles;
-            problems.AddRange(reasons.Select(reason => new Finding.MessagesWait($"exchange {exchange.Topic.Name}", reason)));
+            problems.AddRange(reasons.Select(reason => new Finding.MessagesWait(ResourceName.Topic(exchange.Topic.Name), reason)));
             if (status.OwnerlessCrons > 0)
                 problems.Add(new Finding.CronsOwnerless(exchange.Topic.Name, status.OwnerlessCrons));
         }

@@ -111,7 +111,8 @@ public abstract record Finding
 
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
-    public sealed record MessagesWait(string Owner, string Reason) : Finding;
+    /// <param name="Work">A group, or the topic of an exchange.</param>
+    public sealed record MessagesWait(ResourceName Work, string Reason) : Finding;
 
     /// <param name="Denial">A clause that names the owner and the right.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;

@@ -25,7 +25,7 @@ internal static class GroupChecks
                     .FirstOrDefault(text => text?.Length > 0) is
                 { } obstacle
             )
-                problems.Add(new Finding.MessagesWait($"group {queue.Group}", obstacle));
+                problems.Add(new Finding.MessagesWait(ResourceName.Group(queue.Group), obstacle));
         }
 
         foreach (

@@ -31,9 +31,11 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
 
     private long WallClockMs => admin.Cluster.Time.WallClockMs();
 
+    private string Sent => $"Sent {Plural.Of(_sentCount, "record")}.";
+
     private string Refusals =>
         _firstRefused is var (partition, offset, reason)
-            ? $" {_refusedCount} dead letters stay, because their targets refuse them. "
+            ? $" The targets have refused {Plural.Of(_refusedCount, "dead letter")}, which will stay. "
                 + $"The first is at offset {offset} of {partition}. {reason}"
             : "";
 
@@ -49,7 +51,10 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         if (target is not null)
             return new(open, []);
         if (open.Where(count => count.Kind.Topic is null).Sum(count => count.Waiting) is > 0 and var unknown)
-            throw new AdminException($"{unknown} records of {query.Topic} do not name their origin.", AdminFault.OriginUnknown);
+            throw new AdminException(
+                $"The origin of {Plural.Of(unknown, "record")} of {query.Topic} is unknown.",
+                AdminFault.OriginUnknown
+            );
         var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
         await RequireTrustAsync(origins);
         var metadata = await admin.Cluster.DescribeAsync(origins);
@@ -82,8 +87,9 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             await _member.LeaveAsync();
         }
 
-        var gone = _goneCount == 0 ? "" : $" {_goneCount} dead letters only point to records that their origin no longer has.";
-        return _goneCount + _refusedCount == 0 ? _sentCount : throw new AdminException($"Sent {_sentCount} records.{gone}{Refusals}");
+        var gone =
+            _goneCount == 0 ? "" : $" For {Plural.Of(_goneCount, "dead letter")} without a copy, the origin no longer has the record.";
+        return _goneCount + _refusedCount == 0 ? _sentCount : throw new AdminException($"{Sent}{gone}{Refusals}");
     }
 
     public void Dispose() => _sender.Dispose();
@@ -130,7 +136,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var closesGaps = from <= logStart && query.Filter == new DeadLetterFilter() && refused.Count == 0;
             if (!closesGaps && ledger.IsCrowded(partition))
                 throw new AdminException(
-                    $"Sent {_sentCount} records. The redriven letters of {partition} are too scattered to remember more. "
+                    $"{Sent} The redriven letters of {partition} are too scattered to remember more. "
                         + $"Redrive all of them to a target that takes them, or trim the topic.{Refusals}"
                 );
             var letters = await new DeadLetterClient(admin).RestoreAsync(chunk, cancellation);

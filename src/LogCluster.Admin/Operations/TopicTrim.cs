@@ -47,7 +47,7 @@ public sealed record TrimResult(int PartitionCount, IReadOnlyDictionary<TopicPar
     {
         if (Failed.Count > 0)
             throw new AdminException(
-                $"Could not trim {Failed.Count} of {PartitionCount} partition{(PartitionCount == 1 ? "" : "s")}: {Failed.Values.First()}."
+                $"Could not trim {Failed.Count} of {Plural.Of(PartitionCount, "partition")}: {Failed.Values.First()}."
             );
     }
 }

@@ -114,7 +114,7 @@ internal static class DeadLetterApi
         {
             using var redrive = new Redrive(admin, QueryOf(topic, new(origin, group, reason), partition, offset), target);
             var count = await redrive.ApplyAsync(await redrive.PlanAsync(aborted), _ => { }, aborted);
-            return $"Sent {Units.Count(count, "record")}.";
+            return $"Sent {Plural.Of(count, "record")}.";
         });
 
     private static DeadLetterQuery QueryOf(string topic, DeadLetterFilter filter, int? partition, long? offset) =>

@@ -34,7 +34,7 @@ internal static class PartitionApi
             var move = new PartitionMove(admin, await admin.SelectAsync(topic, partition));
             var plan = await move.PlanAsync(IdsOf(brokers));
             await move.ApplyAsync(plan);
-            return $"Began to move {Units.Count(plan.Moves.Count, "partition")} of {topic}.";
+            return $"Began to move {Plural.Of(plan.Moves.Count, "partition")} of {topic}.";
         });
 
     private static Task<Preview> PlanCancelAsync(Session session, string topic) =>
@@ -73,7 +73,7 @@ internal static class PartitionApi
             var election = new ForcedElection(admin);
             var confirmed = (await election.PlanAsync()).IntersectBy(body.Subjects, id => $"{id}", StringComparer.Ordinal).ToList();
             await election.ApplyAsync(confirmed);
-            return $"Elected {Units.Count(confirmed.Count, "leader")}.";
+            return $"Elected {Plural.Of(confirmed.Count, "leader")}.";
         });
 
     private static Difference RowOf(TopicPartition id, IEnumerable<int> now, IEnumerable<int> after) =>

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Health;
 using LogCluster.Rules.Diagnosis;
 
@@ -37,6 +38,8 @@ internal static class Remedies
             Finding.DiskFull f => Broker(f.Disk.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],
+            Finding.MessagesWait f => Show(f.Work),
+            Finding.Ownerless f => Show(f.Work),
             Finding.CronsOwnerless f => [new(RemedyKind.ShowExchange, f.Exchange)],
             _ => [],
         };
@@ -90,6 +93,9 @@ internal static class Remedies
 
     private static Remedy[] ForTopics(RemedyKind kind, IEnumerable<string> topics) =>
         [.. topics.Distinct(StringComparer.Ordinal).Take(ButtonsMax).Select(topic => new Remedy(kind, topic))];
+
+    private static Remedy[] Show(ResourceName work) =>
+        [work.IsTopic ? new(RemedyKind.ShowExchange, work.Name) : new(RemedyKind.ShowGroup, Name: work.Name)];
 
     private static Remedy[] Broker(NodeId id) => [new(RemedyKind.ShowBroker, Name: $"{id}")];
 }

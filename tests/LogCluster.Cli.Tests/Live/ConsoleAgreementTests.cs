@@ -20,6 +20,15 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
     }
 
     [Fact]
+    public async Task A_read_only_console_shows_a_topic_but_does_not_delete_it()
+    {
+        await Logctl.LinesAsync("topics create guarded");
+        using var console = await ServedConsole.StartAsync(Logctl, "console --read-only");
+        Assert.Equal("This console is read-only.", await console.RefusalAsync(HttpMethod.Delete, "topics/guarded"));
+        Assert.Equal(1, (await console.ViewAsync("topics/guarded")).GetProperty("partitions").GetArrayLength());
+    }
+
+    [Fact]
     public async Task Three_half_messages_in_doubt_count_once()
     {
         await Logctl.LinesAsync("topics create paid checks");
@@ -96,7 +105,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
         Assert.Equal(rows.Select(row => Columns(row, "origin", "records")), Rows(preview.GetProperty("deadLetters"), "origin", "waiting"));
         await Logctl.LinesAsync("produce dlq.mails", "without an origin");
         await BothRefuseAsync(
-            "do not name their origin",
+            "The origin of 1 record of dlq.mails is unknown",
             "deadletters redrive dlq.mails --execute",
             HttpMethod.Post,
             "dead-letters/dlq.mails/redrive"

@@ -101,7 +101,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.LinesAsync($"{produce} --header x-dead-letter-keyless=true", "keyless");
         await Logctl.LinesAsync(produce, $"a\n{string.Concat(Enumerable.Repeat(new Random(1).GetHexString(100_000), 6))}\nbb");
         for (var attempt = 0; attempt < 2; attempt++)
-            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "2 dead letters stay");
+            (await Logctl.RunAsync($"deadletters redrive {dead} --execute")).Failed(1, "refused 2 dead letters");
         Assert.Equal(["a", "bb"], await Logctl.LinesAsync($"consume {origin}"));
         // Only zstd gets it below this limit.
         await Logctl.LinesAsync($"config alter topic/{origin} --set max.message.bytes=150000 --unset cleanup.policy");

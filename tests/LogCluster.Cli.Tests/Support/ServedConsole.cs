@@ -7,9 +7,9 @@ namespace LogCluster.Cli.Tests.Support;
 /// <summary>A running <c>logctl console</c>, and a client of its API that has logged in. Disposing ends the process.</summary>
 internal sealed class ServedConsole(Process process, HttpClient http) : IDisposable
 {
-    public static async Task<ServedConsole> StartAsync(Logctl logctl)
+    public static async Task<ServedConsole> StartAsync(Logctl logctl, string command = "console")
     {
-        var process = logctl.Start("console");
+        var process = logctl.Start(command);
         var line = await process.StandardOutput.ReadLineAsync().WaitAsync(TimeSpan.FromSeconds(90));
         var address = new Uri(line!["The console is at ".Length..]);
         var console = new ServedConsole(

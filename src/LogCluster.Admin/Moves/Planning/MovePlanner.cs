@@ -31,7 +31,7 @@ public static class MovePlanner
         );
         return tooLarge.Count == 0
             ? null
-            : $"{remaining.Count} broker{(remaining.Count == 1 ? "" : "s")} would remain, too few for the "
+            : $"{Plural.Of(remaining.Count, "broker")} would remain, too few for the "
                 + $"{tooLarge.Max(partition => partition.Replicas.Count)} replicas of "
                 + $"{Excerpt.OfNames([.. tooLarge.Select(partition => partition.Id.Topic).Distinct(StringComparer.Ordinal)])}.";
     }

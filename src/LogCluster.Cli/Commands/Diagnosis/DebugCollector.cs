@@ -45,7 +45,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         foreach (var broker in silent)
             bundle.AddMissing($"node {broker.Id}", $"does not respond on {broker.Address}");
         CommandContext.Errors.WriteLine(
-            $"Collecting from {brokers.Count - silent.Count} of {Units.Count(brokers.Count, "broker")}"
+            $"Collecting from {brokers.Count - silent.Count} of {Plural.Of(brokers.Count, "broker")}"
                 + $"{(ClusterGaps.Silence(silent.ConvertAll(broker => broker.Id.Value)) is { } silence ? $": {silence}" : "")}"
         );
         var responding = brokers.Where(broker => broker.Responds).Select(broker => broker.Info).ToList();

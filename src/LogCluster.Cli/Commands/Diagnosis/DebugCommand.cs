@@ -44,8 +44,7 @@ internal static class DebugBundleCommand
             CommandContext.Errors.WriteLine(
                 missing == 0
                     ? $"Wrote {written}."
-                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {Units.Count(missing, "part")} that could not "
-                        + "be collected."
+                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {Plural.Of(missing, "part")} that could not " + "be collected."
             );
         });
     }

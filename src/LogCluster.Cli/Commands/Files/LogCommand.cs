@@ -171,12 +171,12 @@ internal static class LogVerifyCommand
         }
 
         CommandContext.Errors.WriteLine(
-            $"Checked {Units.Count(report.Partitions, "partition")}, {Units.Count(report.Files, "file")}, "
-                + $"{Units.Count(report.Batches, "batch")} and {Units.Count(report.Records, "record")}."
+            $"Checked {Plural.Of(report.Partitions, "partition")}, {Plural.Of(report.Files, "file")}, "
+                + $"{Plural.Of(report.Batches, "batch")} and {Plural.Of(report.Records, "record")}."
         );
         if (faults.Count == 0)
             return ExitCode.Done;
-        CommandContext.Errors.WriteLine($"{Units.Count(faults.Count, "fault")}; the first: {faults[0]}");
+        CommandContext.Errors.WriteLine($"{Plural.Of(faults.Count, "fault")}; the first: {faults[0]}");
         return ExitCode.Failed;
     }
 }

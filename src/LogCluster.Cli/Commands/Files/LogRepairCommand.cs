@@ -80,9 +80,9 @@ internal static class LogRepairCommand
             return ExitCode.Done;
         var left = steps.Count(step => step.IsLeft);
         CommandContext.Errors.WriteLine(
-            $"{Units.Count(steps.Count - left, "repair")} {(executes ? "done" : "planned")}, "
-                + $"{Units.Count(steps.Sum(step => step.LostCount), "offset")} lost, "
-                + $"{Units.Count(left, "fault")} left.{(executes ? "" : " --execute repairs the partitions whose directories are named.")}"
+            $"{Plural.Of(steps.Count - left, "repair")} {(executes ? "done" : "planned")}, "
+                + $"{Plural.Of(steps.Sum(step => step.LostCount), "offset")} lost, "
+                + $"{Plural.Of(left, "fault")} left.{(executes ? "" : " --execute repairs the partitions whose directories are named.")}"
         );
         return executes && left == 0 ? ExitCode.Done : ExitCode.Failed;
     }

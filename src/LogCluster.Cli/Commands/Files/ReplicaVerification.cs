@@ -39,7 +39,7 @@ internal static class ReplicaVerification
                     place.Info.Replicas.ToList(),
                     start,
                     end,
-                    Units.Count(comparison.ComparedCount, isCompacted ? "record" : "batch"),
+                    Plural.Of(comparison.ComparedCount, isCompacted ? "record" : "batch"),
                     fault is null ? comparison.Range!.Identical : new Shown(fault, Tone: Tone.Bad)
                 );
             }
@@ -47,7 +47,7 @@ internal static class ReplicaVerification
 
         if (different == 0)
             return ExitCode.Done;
-        CommandContext.Errors.WriteLine($"The replicas of {different} of {Units.Count(places.Count, "partition")} are not identical.");
+        CommandContext.Errors.WriteLine($"The replicas of {different} of {Plural.Of(places.Count, "partition")} are not identical.");
         return ExitCode.Failed;
     }
 }

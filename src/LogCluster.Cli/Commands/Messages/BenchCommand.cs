@@ -53,7 +53,7 @@ internal static class BenchProduceCommand
             if (context.Get(records) < 1 || context.Get(size) is < 0 or > ValueBytesMax)
                 throw new WrongCommandLineException($"--records must be at least 1, and --size between 0 and {ValueBytesMax}.");
             var target = await context.Cluster.RequireTopicAsync(context.Get(topic));
-            if (context.OnlyPreviews($"write {Units.Count(context.Get(records), "record")} to {target.Name}"))
+            if (context.OnlyPreviews($"write {Plural.Of(context.Get(records), "record")} to {target.Name}"))
                 return;
             var settings = new ProducerSettings { Codec = context.Get(codec), Acks = context.Get(acks) ?? ProducerSettings.AllReplicas };
             using var producer = await RecordProducer.CreateAsync(context.Cluster, target, settings);

@@ -149,7 +149,7 @@ internal static class ProduceCommand
                 : $"{topic}-{entry.Key} at offsets {entry.Value.FirstOffset} to {entry.Value.LastOffset}"
             )
             .ToList();
-        return $"Wrote {Units.Count(records, "record")} to "
+        return $"Wrote {Plural.Of(records, "record")} to "
             + $"{string.Join(", ", places.Take(ReceiptPartitionsMax))}{(places.Count > ReceiptPartitionsMax ? ", ..." : "")}.";
     }
 

@@ -45,7 +45,7 @@ internal static class QueueReader
             );
         else if (!context.IsGiven(options.Ack))
             CommandContext.Errors.WriteLine(
-                $"Accepted {Units.Count(printed, "record")}, which no worker will get. To only look, omit --share-group."
+                $"Accepted {Plural.Of(printed, "record")}, which no worker will get. To only look, omit --share-group."
             );
     }
 

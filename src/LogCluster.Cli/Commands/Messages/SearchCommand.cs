@@ -82,13 +82,13 @@ internal sealed class SearchCommand
         var matchCount = await PrintAsync(context, search);
         var rest = search.LeftCount switch
         {
-            > 0 and var left => $" Stopped with up to {Units.Count(left, "record")} unread"
+            > 0 and var left => $" Stopped with up to {Plural.Of(left, "record")} unread"
                 + (context.Cancellation.IsCancellationRequested ? "." : "; raise --count for more."),
             _ when only is null && partitions.Count < topic.Partitions.Count => " With another partitioner, use --all-partitions.",
             _ => "",
         };
         await CommandContext.Errors.WriteLineAsync(
-            $"Found {Units.Count(matchCount, "match")} in {Units.Count(search.ReadCount, "record")} of "
+            $"Found {Plural.Of(matchCount, "match")} in {Plural.Of(search.ReadCount, "record")} of "
                 + $"{Excerpt.OfNames([.. search.Partitions.Select(id => $"{id}")])}.{rest}"
         );
         return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;

@@ -59,12 +59,12 @@ internal sealed class MoveOptions
             ShowBrokers(context, layout, moves);
         context.Output.Flush();
         if (movingCount > 0)
-            CommandContext.Errors.WriteLine($"Already moving: {Units.Count(movingCount, "partition")}.");
+            CommandContext.Errors.WriteLine($"Already moving: {Plural.Of(movingCount, "partition")}.");
         var copied = moves.Count(move => move.Adding.Any());
         CommandContext.Errors.WriteLine(
             moves.Count == 0
                 ? $"Nothing {(movingCount > 0 ? "else " : "")}has to move."
-                : $"The plan gives {Units.Count(copied, "partition")} new replicas, "
+                : $"The plan gives {Plural.Of(copied, "partition")} new replicas, "
                     + $"with {Units.Size(moves.Sum(move => move.Bytes))} to copy."
                     + (moves.Count == copied ? "" : $" For {moves.Count - copied} more, only the preferred leader changes.")
         );

@@ -20,7 +20,7 @@ internal sealed class MoveProgress : IDisposable
         if (!Console.IsErrorRedirected || Stopwatch.GetElapsedTime(_reportedAt) < ReportInterval)
             return;
         _reportedAt = Stopwatch.GetTimestamp();
-        Console.Error.WriteLine($"Moved {done} of {Units.Count(total, "partition")}");
+        Console.Error.WriteLine($"Moved {done} of {Plural.Of(total, "partition")}");
     }
 
     public void Dispose() => _progress?.Dispose();

@@ -170,7 +170,7 @@ internal static class DeadLettersCommand
             if (plan.Open.Count == 0)
                 return;
             if (context.Get(execute))
-                CommandContext.Errors.WriteLine($"Sent {Units.Count(await SendAsync(redrive, plan, context.Cancellation), "record")}.");
+                CommandContext.Errors.WriteLine($"Sent {Plural.Of(await SendAsync(redrive, plan, context.Cancellation), "record")}.");
             ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }

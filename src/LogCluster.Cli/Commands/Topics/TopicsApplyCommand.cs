@@ -83,7 +83,7 @@ internal static class TopicsApplyCommand
             );
         if (topic.Replicas is { } factor && factor != replicas)
             throw new LogctlException(
-                $"Topic {topic.Name} has {Units.Count(replicas, "replica")} of each partition, and the file wants {factor}. See: "
+                $"Topic {topic.Name} has {Plural.Of(replicas, "replica")} of each partition, and the file wants {factor}. See: "
                     + "logctl partitions move --help"
             );
         var changes = new List<string>();

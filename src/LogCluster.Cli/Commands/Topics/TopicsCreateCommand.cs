@@ -105,7 +105,7 @@ internal static class TopicsAlterCommand
                 {
                     var assigned = context.Get(assignment) is { } text ? AssignmentOption.Parse(text) : null;
                     await context.Admin.Topics.AddPartitionsAsync(name, count, assigned, context.IsDryRun);
-                    context.OnlyPreviews($"give topic {name} {Units.Count(count, "partition")}");
+                    context.OnlyPreviews($"give topic {name} {Plural.Of(count, "partition")}");
                 }
 
                 if (configs.Count > 0)
