@@ -16,7 +16,7 @@ public static class Advice
             {
                 AdminFault.NoController or AdminFault.NoTransactionCoordinator => $"{e.Message} See: logctl health",
                 AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
-                AdminFault.InSyncReplicaLost => $"{e.Message} With --acks 1 it is enough.",
+                AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
                 AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>
                     $"{e.Message} To read what follows: --partition {id.Partition} --from {offset}",
                 AdminFault.DamagedRecords => $"{e.Message} To read what follows, use a higher --from.",

@@ -21,14 +21,14 @@ public static class ChecklistText
         {
             ChecklistPoint.Health => ("the cluster is healthy", $"there are problems with: {named}", "See them with: logctl health"),
             ChecklistPoint.Controllers => (
-                "the quorum survives the loss of a controller",
+                "the quorum has at least 3 controllers",
                 $"the quorum needs 3 controllers, and has {named}",
                 "Start more controllers with controller.quorum.auto.join.enable=true."
             ),
             ChecklistPoint.Brokers => (
                 "at least 3 brokers are in service",
                 $"the cluster needs 3 brokers in service, and has {named}",
-                "Start more brokers, then run: logctl rebalance --execute"
+                "Start those that are down. After adding brokers, run: logctl rebalance --execute"
             ),
             ChecklistPoint.Addresses => (
                 "no broker advertises a loopback address",
@@ -43,12 +43,12 @@ public static class ChecklistText
             ChecklistPoint.Defaults => (
                 "new topics get at least 3 replicas",
                 $"new topics get too few copies: {named}",
-                "Set each replication factor to 3 and min.insync.replicas to 2, and restart."
+                "Set each replication factor to 3, restart, and run: logctl config alter broker --set min.insync.replicas=2"
             ),
             ChecklistPoint.Replicas => (
                 "every topic has at least 3 replicas",
                 $"fewer than 3 replicas: {named}",
-                "Name three brokers: logctl partitions move TOPIC --to 1,2,3 --execute"
+                "Name three brokers, and rebalance when they are in sync: logctl partitions move TOPIC --to 1,2,3 --execute"
             ),
             ChecklistPoint.MinIsr => (
                 "acks=all writes 2 copies or more, also while a broker is down",

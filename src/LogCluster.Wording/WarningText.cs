@@ -22,6 +22,8 @@ public static class WarningText
             PlanWarning.ReplicasCopied w =>
                 $"The brokers copy {Units.Size(w.Bytes)}. The old replicas stay until the new ones are in sync.",
             PlanWarning.FewerReplicas w => $"This leaves only {Plural.Of(w.Count, "replica")}. Check that min.insync.replicas allows it.",
+            PlanWarning.TooFewInSync w =>
+                $"Too few replicas of {Plural.Of(w.PartitionCount, "partition")} are in sync for that, so acks=all would fail.",
             PlanWarning.LeadersUnclean =>
                 "The records that only the missing brokers have are lost for good. If you can, start those instead.",
             PlanWarning.GroupCreated w =>

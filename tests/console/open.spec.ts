@@ -206,6 +206,10 @@ test("a running group is helped past its poison record, which is then retried al
   try {
     await page.goto("/");
     await expect(page.getByText("billing is stuck at offset 1")).toBeVisible();
+    await page.getByRole("link", { name: "Show the group" }).click();
+    await button(page, "Skip one").click();
+    await expect(dialog(page)).toContainText("The value at offset 1:poison");
+    await page.goto("/");
     await button(page, "Skip this record").click();
     await page.getByLabel("Keep it as a dead letter").selectOption("dlq.orders");
     await expect(dialog(page)).toContainText(/poison.*The members pause/);

@@ -12,6 +12,9 @@ public abstract record PlanWarning
     /// <summary>The operation holds the group for a moment, and first commits the log start in partitions without a commit.</summary>
     public sealed record GroupPaused(IReadOnlyList<TopicPartition> Uncommitted) : PlanWarning;
 
+    /// <summary>So many partitions have fewer in-sync replicas than a new min.insync.replicas.</summary>
+    public sealed record TooFewInSync(int PartitionCount) : PlanWarning;
+
     public sealed record ReplicasCopied(long Bytes) : PlanWarning;
 
     public sealed record FewerReplicas(int Count) : PlanWarning;

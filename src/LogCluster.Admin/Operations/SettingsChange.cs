@@ -4,7 +4,7 @@ using LogCluster.Admin.Search;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of those that can delete records.</summary>
+/// <summary>Changes single settings of a topic, a broker or a group. Its plan warns of deleted records and refused writes.</summary>
 public sealed class SettingsChange(AdminClient admin, ResourceName resource)
 {
     private const string RetentionKey = "retention.ms";
@@ -16,14 +16,25 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
             warnings.Add(
                 new PlanWarning.SettingDeletes(change.Name, change.Name == RetentionKey ? await CountExpiringAsync(change.Value) : null)
             );
+        if (await CountUnwritableAsync(changes) is > 0 and var count)
+            warnings.Add(new PlanWarning.TooFewInSync(count));
         return new(changes) { Warnings = warnings };
     }
 
     public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
 
     private bool CanDelete(ConfigChange change) =>
-        resource == ResourceName.Topic(resource.Name)
-        && change is { Name: RetentionKey or "retention.bytes" or "cleanup.policy", Value: not "-1" };
+        resource.IsTopic && change is { Name: RetentionKey or "retention.bytes" or "cleanup.policy", Value: not "-1" };
+
+    /// <summary>A partition never needs more in-sync replicas than it has replicas.</summary>
+    private async Task<int> CountUnwritableAsync(IReadOnlyList<ConfigChange> changes)
+    {
+        var wanted = changes.FirstOrDefault(change => change.Name == "min.insync.replicas")?.Value;
+        if (!resource.IsTopic || !int.TryParse(wanted, CultureInfo.InvariantCulture, out var inSyncMin))
+            return 0;
+        var topic = await admin.Cluster.RequireTopicAsync(resource.Name);
+        return topic.Partitions.Count(partition => partition.InSync.Count < Math.Min(inSyncMin, partition.Replicas.Count));
+    }
 
     /// <summary>Counts the records that are older than a retention time; null if that is no number, or a leader does not respond.</summary>
     private async Task<long?> CountExpiringAsync(string? retention)

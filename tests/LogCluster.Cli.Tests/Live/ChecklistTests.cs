@@ -62,7 +62,20 @@ public sealed class ChecklistTests
         foreach (var remedy in remedies)
             await logctl.LinesAsync(remedy.Split("logctl ")[1]);
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
+
+        await logctl.LinesAsync("config alter broker --set min.insync.replicas=1");
+        await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.Output.Contains("too few copies", StringComparison.Ordinal));
+        await logctl.LinesAsync(ChecklistText.Of(ChecklistPoint.Defaults, ["any"]).Remedy!.Split("logctl ")[1]);
+        await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
         (await logctl.RunAsync("cluster check --skip ssl")).Failed(2, "the points are health, ");
+
+        Assert.Contains("leaves only 1 replica", (await logctl.RunAsync("partitions move TOPIC --to 1")).Errors);
+        const string Stricter = "config alter topic/TOPIC --set min.insync.replicas=3 --dry-run";
+        third.PressControlC();
+        await Wait.ForAsync(
+            () => logctl.RunAsync(Stricter),
+            result => result.Errors.Contains("acks=all would fail", StringComparison.Ordinal)
+        );
 
         RunningNodes Start(int id) =>
             new(directory.Path, $"logcluster node-{id}/server.properties --set logcluster.http.listener=127.0.0.{id}:{port + 3}");

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Moves;
+using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
@@ -213,6 +214,8 @@ internal static class PartitionsMoveCommand
                 }
             }
 
+            if (selected.Any(id => metadata.Require(id.Topic).Find(id.Partition)?.Replicas.Count > brokers?.Count))
+                context.Warn([new PlanWarning.FewerReplicas(brokers!.Count)]);
             ExecuteOption.Remind(context, execute);
             return exitCode;
         });

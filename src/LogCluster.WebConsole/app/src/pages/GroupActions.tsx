@@ -93,6 +93,7 @@ export function Skip({ name, topic, partition }: { name: string; topic: string; 
       apply={({ record }) => api.POST("/api/group/skip", { params: { query: { ...query, offset: record!.offset } } })}
       show={(preview) => (
         <>
+          <p>The value at offset {preview.record!.offset}:</p>
           <pre>
             <Excerpt base64={preview.record!.value} />
           </pre>
@@ -106,6 +107,7 @@ export function Skip({ name, topic, partition }: { name: string; topic: string; 
         value={deadLetters}
         onChange={(event) => setDeadLetters(event.target.value)}
       />
+      {topics.length === 0 && <p>To keep it, first create a topic for dead letters, such as dlq.{topic}.</p>}
     </Planned>
   );
 }
