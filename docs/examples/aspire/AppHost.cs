@@ -1,6 +1,8 @@
 var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions { Args = args, DisableDashboard = true });
 var kafka = builder.AddLogCluster("kafka").WithTopic("orders", partitions: 6);
 var rabbit = kafka.AddAmqp("rabbit");
+if (builder.Configuration["OIDC_ISSUER"] is { } issuer)
+    kafka.WithConsoleLogin(issuer, clientId: "logcluster");
 
 // Your projects go here. Only the topic above has a partition 5.
 var shop = builder
@@ -26,5 +28,5 @@ foreach (var name in new[] { shop, worker, monitor }.Select(program => program.R
 }
 
 using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
-Console.WriteLine(await http.GetStringAsync($"{kafka.GetEndpoint("console").Url}/api/topics/orders"));
+Console.WriteLine(await http.GetStringAsync($"{kafka.GetEndpoint("console").Url}/api/session"));
 await app.StopAsync();

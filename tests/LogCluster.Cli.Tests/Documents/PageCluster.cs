@@ -5,9 +5,11 @@ namespace LogCluster.Cli.Tests.Documents;
 
 /// <summary>
 /// The machines that a page names, as processes on loopback. A name has the role and the id: node1, controller2, broker3. The first three
-/// are the controllers. It plays the parts of ssh, systemctl and dpkg, and runs all other commands. Disposing kills the nodes.
+/// are the controllers. A name without a number is a cluster of its own. It plays the parts of ssh, systemctl, dpkg, and of exec in docker
+/// and kubectl, and runs all other commands. Disposing kills the nodes.
 /// </summary>
-internal sealed partial class PageCluster(string[] hosts) : IDisposable
+/// <param name="pageSettings">Settings that each node gets besides its addresses.</param>
+internal sealed partial class PageCluster(string[] hosts, string[] pageSettings) : IDisposable
 {
     public const string LoneHost = "localhost";
 
@@ -16,7 +18,10 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
     private readonly Dictionary<string, NodeProcess> _running = new(StringComparer.Ordinal);
     private bool _wasKafka;
 
-    private IEnumerable<string> Brokers => hosts.Where(host => RolesOf(host) != "controller");
+    /// <summary>The nodes of the cluster to which the commands go.</summary>
+    public string[] Members => IsAlone(hosts[0]) ? hosts[..1] : hosts;
+
+    private IEnumerable<string> Brokers => Members.Where(host => RolesOf(host) != "controller");
 
     /// <param name="service">logcluster or kafka.</param>
     public async Task StartAsync(string service)
@@ -25,7 +30,7 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
         foreach (var host in _wasKafka ? hosts : [])
             await KafkaTools.Run("storage", "format", "-t", BrokerCluster.ClusterId, "-c", Configure(host)).RunAsync();
         await Task.WhenAll(hosts.Select(host => StartAsync(host, service)));
-        var complete = $"controllers +ok +{Math.Min(hosts.Length, 3)} .*\nbrokers +ok +{Brokers.Count()} ";
+        var complete = $"controllers +ok +{Math.Min(Members.Length, 3)} .*\nbrokers +ok +{Brokers.Count()} ";
         await Wait.ForAsync(() => RunAsync("logctl health"), printed => Regex.IsMatch(printed, complete, RegexOptions.None, Wait.Patience));
     }
 
@@ -44,6 +49,8 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
                 await StopAsync(host);
                 await StartAsync(host, "logcluster");
                 return "";
+            case ["docker" or "kubectl", "exec", _, .. var words]:
+                return await RunInShellAsync(string.Join(' ', words.SkipWhile(word => word == "--")));
             case [var script, .. var words] when script.StartsWith("kafka-", StringComparison.Ordinal):
                 var result = await KafkaTools.Run(script["kafka-".Length..^".sh".Length], [.. words.Select(OnLoopback)]).TryAsync();
                 return result.Output + result.Errors;
@@ -60,7 +67,8 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
             .In(Path.Combine(_directory.Path, Brokers.First()));
         // The disk of a developer may be nearly full.
         var typed = line.Replace("logctl health", "logctl health --disk-full 100", StringComparison.Ordinal);
-        typed = OnLoopback(AmqpTool().Replace(typed, "$0 --url amqp://localhost:5672"));
+        typed = AmqpTool().Replace(typed, $"$0 --url amqp://{hosts[0]}:5672");
+        typed = OnLoopback(MigrationSide().Replace(typed, "${option} amqp://guest:guest@${host}:5672 ${option}-api http://${host}:15672"));
         var printed = Notice().Replace((await shell.RunInShellAsync($"exec 2>&1; {typed}")).Output, "");
         printed = _addresses.Aggregate(printed, (text, address) => text.Replace(address.Value, address.Key, StringComparison.Ordinal));
         return printed is "" or [.., '\n'] ? printed : $"{printed}\n";
@@ -83,12 +91,19 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
     private string Configure(string host)
     {
         var folder = Directory.CreateDirectory(Path.Combine(_directory.Path, host)).FullName;
-        var settings =
-            host == LoneHost
-                ? [$"listeners=PLAINTEXT://{host}:9092", $"amqp.listeners=PLAINTEXT://{host}:5672", $"logcluster.http.listener={host}:9464"]
-                : ClusterSettingsOf(host);
+        var settings = (IsAlone(host) ? LoneSettingsOf(host) : ClusterSettingsOf(host)).Concat(pageSettings);
         return _directory.Write($"{host}/server.properties", $"log.dirs={folder}/data\n{OnLoopback(string.Join('\n', settings))}\n");
     }
+
+    private static bool IsAlone(string host) => !char.IsDigit(host[^1]);
+
+    private static string[] LoneSettingsOf(string host) =>
+        [
+            $"listeners=PLAINTEXT://{host}:9092",
+            $"amqp.listeners=PLAINTEXT://{host}:5672",
+            $"amqp.management.listener={host}:15672",
+            $"logcluster.http.listener={host}:9464",
+        ];
 
     private IEnumerable<string> ClusterSettingsOf(string host)
     {
@@ -128,11 +143,14 @@ internal sealed partial class PageCluster(string[] hosts) : IDisposable
         _directory.Dispose();
     }
 
-    [GeneratedRegex(@"\b(localhost|[a-z]+\d):\d{4}\b", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"\b[a-z]+\d?:\d{4,5}\b")]
     private static partial Regex Address();
 
     [GeneratedRegex("^amqp-[a-z-]+")]
     private static partial Regex AmqpTool();
+
+    [GeneratedRegex("(?<option>--from|--to) amqp://[^@ ]+@(?<host>[a-z]+)")]
+    private static partial Regex MigrationSide();
 
     /// <summary>The lines that appear only if a command takes long.</summary>
     [GeneratedRegex(@"^(Waiting (for|until) |Moved \d+ of ).*\n", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]

@@ -25,7 +25,6 @@ public sealed partial class PageCommandsTests : IDisposable
         // They need an engine for containers, where "make image-test" loads and runs both images.
         "docker load --input artifacts/image/logcluster-0.9.0-image-amd64.tar.xz",
         "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.9.0",
-        "docker exec kafka logctl health",
         "docker load --input artifacts/image/logcluster-8.4.0-compat-0.9.0-image-amd64.tar.xz",
         // They need Kubernetes, where "make helm-test" tests the chart.
         "helm test mine",

@@ -45,7 +45,7 @@ public sealed partial class PageOutputTests
         var path = Path.Combine(Repository.Root, page);
         var text = await File.ReadAllTextAsync(path);
         var hosts = Machines().Match(text) is { Success: true } named ? named.Value.Split(' ') : [PageCluster.LoneHost];
-        using var cluster = new PageCluster(hosts);
+        using var cluster = new PageCluster(hosts, [.. Setting().Matches(text).Select(setting => setting.Value)]);
         await cluster.StartAsync(service);
         var updated = text;
         foreach (var step in Step().Matches(text).AsEnumerable())
@@ -68,7 +68,7 @@ public sealed partial class PageOutputTests
             await Wait.ForAsync(() => cluster.RunAsync(line), IsShown, goal: $"{line} to print\n{shown}It first printed\n{printed}");
 
             // With several nodes, chance decides on leaders, epochs and placement.
-            bool IsShown(string output) => IsSame(shown.Value, output, masksNumbers: hosts.Length > 1);
+            bool IsShown(string output) => IsSame(shown.Value, output, masksNumbers: cluster.Members.Length > 1);
         }
     }
 
@@ -90,6 +90,9 @@ public sealed partial class PageOutputTests
 
     [GeneratedRegex("(?<=<!-- machines: ).+(?= -->)")]
     private static partial Regex Machines();
+
+    [GeneratedRegex("(?<=<!-- setting: ).+(?= -->)")]
+    private static partial Regex Setting();
 
     /// <summary>Times, ages, sizes, percentages and ids.</summary>
     [GeneratedRegex(@"\d{4}-[\d-]+T[\d:.]+Z|[\d.]+ (s|min|[KMGT]?B|%)(?![\w-])|(?<!\S)[\w-]{22}(?!\S)", RegexOptions.ExplicitCapture)]
