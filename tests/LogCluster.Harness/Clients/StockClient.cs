@@ -26,14 +26,18 @@ public static class StockClient
             ["sasl.password"] = password,
         };
 
-    public static IProducer<string?, string> Producer(string bootstrap, Acks acks = Acks.All, bool idempotent = false) =>
-        new ProducerBuilder<string?, string>(
+    public static IProducer<string?, string> Producer(
+        string bootstrap,
+        Acks acks = Acks.All,
+        bool idempotent = false,
+        int messageTimeoutMs = 60_000
+    ) => new ProducerBuilder<string?, string>(
             new ProducerConfig(Reaching(bootstrap))
             {
                 Acks = acks,
                 EnableIdempotence = idempotent,
                 LingerMs = 2,
-                MessageTimeoutMs = 60_000,
+                MessageTimeoutMs = messageTimeoutMs,
                 ReconnectBackoffMs = 20,
                 ReconnectBackoffMaxMs = 200,
             }

@@ -12,6 +12,9 @@ internal sealed class RecordLoad : IDisposable
     /// <summary>Enough to show a loss or a duplicate.</summary>
     private const int RecordsMin = 100;
 
+    /// <summary>A record must outlive the minute for which librdkafka waits on a leader that has vanished.</summary>
+    private const int MessageTimeoutMs = 120_000;
+
     private readonly string _bootstrap;
     private readonly string _topic;
     private readonly IProducer<string?, string> _producer;
@@ -22,7 +25,7 @@ internal sealed class RecordLoad : IDisposable
     private RecordLoad(string bootstrap, string topic)
     {
         (_bootstrap, _topic) = (bootstrap, topic);
-        _producer = StockClient.Producer(bootstrap, idempotent: true);
+        _producer = StockClient.Producer(bootstrap, idempotent: true, messageTimeoutMs: MessageTimeoutMs);
         _producing = Task.Run(ProduceAsync);
     }
 

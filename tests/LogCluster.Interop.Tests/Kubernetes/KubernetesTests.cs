@@ -419,7 +419,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     {
         var release = await kubernetes.ReleaseAsync();
         var topic = $"kept-{Guid.NewGuid():N}";
-        using var load = await RecordLoad.StartAsync(release.Bootstrap, topic);
+        // The pod that breaks is the leader.
+        using var load = await RecordLoad.StartAsync(release.Bootstrap, topic, pod, (pod + 1) % 3, (pod + 2) % 3);
         await load.WaitForProgressAsync();
         var machine = (await release.PodAsync(pod)).GetProperty("spec").GetProperty("nodeName").GetString()!;
         try
