@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 namespace LogCluster.Interop.Monitoring;
 
 /// <summary>
-/// The cost of a scrape when every topic has series of its own. The test prints the figures of bench/RESULTS.md. Creating the topics may
+/// The cost of a scrape when every topic has series of its own. The test prints its size and its CPU time. Creating the topics may
 /// take minutes.
 /// </summary>
 [Trait("Category", "Long")]
