@@ -191,7 +191,10 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         await Wait.UntilAsync(() => printed.Count >= expected.Count);
         await Wait.ForAsync(() => Logctl.ColumnsAsync($"consume dlq.{name}", "offset"), letters => letters.Length == 2);
         Assert.Equal(expected.Order(StringComparer.Ordinal), printed.Order(StringComparer.Ordinal));
-        Assert.Equal(2, printed.Take(JobCount / 2).DistinctBy(job => job[0]).Count());
+        Assert.True(
+            printed.Take(JobCount / 2).DistinctBy(job => job[0]).Count() == 2,
+            $"Each hundredth job, as they came: {string.Join(' ', printed.Chunk(100).Select(hundred => hundred[0]))}"
+        );
     }
 
     private Task<CommandResult> UntilAssignedAsync(string group, int memberCount) =>
