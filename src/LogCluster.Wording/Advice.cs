@@ -23,7 +23,7 @@ public static class Advice
                 AdminFault.MovesUnfinished =>
                     $"{e.Message} To go on, run the same command again. Running moves continue and stay throttled: "
                         + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
-                AdminFault.FanOutBroken => $"{e.Message} End it with --cancel.",
+                AdminFault.FanOutBroken => $"{e.Message} End it: logctl backlog fan-out --cancel",
                 AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups hold",
                 AdminFault.PositionUnknown => $"{e.Message} Say where it is to go on: logctl groups hold --uncommitted earliest, or latest",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",

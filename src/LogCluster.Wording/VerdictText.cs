@@ -25,6 +25,10 @@ public sealed record VerdictText(string Sentence, string? Next)
                     + $"{group.Members.Count(member => member.Partitions.Count == 0)} of {group.Members.Count} got no partition",
                 members
             ),
+            Condition.Held when diagnosed.FannedOutTopic is { } topic => (
+                $"is held for a fan-out of {topic}, with {unread} unread",
+                $"backlog fan-out {name} {topic}"
+            ),
             Condition.Held => ($"is held, with {unread} unread", $"groups release {name}"),
             Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
             Condition.Rebalancing when verdict.JoinCount > 0 => (

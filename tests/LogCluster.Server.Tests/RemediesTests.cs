@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Health;
+using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
 using LogCluster.WebConsole.Api;
 using LogCluster.Wording;
@@ -17,7 +18,8 @@ public sealed class RemediesTests
     [InlineData(Condition.Expiring, "Configure orders retention.ms -1; Configure orders retention.bytes -1")]
     [InlineData(Condition.BeyondEnd, "Reset orders 2 billing latest")]
     [InlineData(Condition.LostRecords, "Reset orders 2 billing earliest")]
-    [InlineData(Condition.TooSlow, "ShowRecords orders 2 5; Reset orders billing latest")]
+    [InlineData(Condition.TooSlow, "FanOut orders billing; Reset orders billing latest; ShowRecords orders 2 5")]
+    [InlineData(Condition.NoMembers, "ShowRecords orders 2 5; Reset orders billing latest")]
     [InlineData(Condition.Healthy, "")]
     public void A_verdict_fills_in_its_action(Condition condition, string expected) => Assert.Equal(expected, ButtonsOf(condition));
 
@@ -37,11 +39,29 @@ public sealed class RemediesTests
         Assert.Equal("Configure t cleanup.policy compact", ButtonsOf(new Finding.NotCompacted("t", "delete")));
         Assert.Equal("Abort checkout", ButtonsOf(new Finding.TransactionLate("checkout", 900, 1)));
         Assert.Equal("CreateTopic t", ButtonsOf(new Finding.TopologyNotReady("g", ["t"])));
-        Assert.Equal("ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), "its target is missing")));
-        Assert.Equal("ShowGroup g", ButtonsOf(new Finding.Ownerless(ResourceName.Group("g"), ["t"])));
+        Assert.Equal("TakeOver g; ShowGroup g", ButtonsOf(new Finding.Ownerless(ResourceName.Group("g"), ["t"])));
         Assert.Equal("ElectUnclean", ButtonsOf(new Finding.UncleanElectionPossible([3])));
         Assert.Equal("ShowPartitions t", ButtonsOf(new Finding.Leaderless([new("t", 0)])));
     }
+
+    [Theory]
+    [InlineData("target t does not exist", "CreateTopic t; ")]
+    [InlineData("target t needs a larger max.message.bytes", "Configure t max.message.bytes; ")]
+    [InlineData("target t refuses a record: it is too old", "Configure x exchange.deadletter.topic; ")]
+    [InlineData("target t gets nothing, because its owner User:a may not write topic/t", "Grant; ")]
+    [InlineData("target t answers NotEnoughReplicas for partition 0", "ShowPartitions t; ")]
+    [InlineData(WaitReasons.Unroutable, "Configure x exchange.bindings; Configure x exchange.deadletter.topic; ")]
+    [InlineData(WaitReasons.DiskFull, "Configure x retention.ms; ")]
+    [InlineData("a reason of a later version", "")]
+    public void The_reason_of_a_wait_chooses_the_action(string reason, string expected) =>
+        Assert.Equal($"{expected}ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), reason)));
+
+    [Fact]
+    public void Dead_letters_that_wait_for_the_consent_of_their_topic_get_it() =>
+        Assert.Equal(
+            "Configure t errors.deadletterqueue.group.enable true; ShowGroup g",
+            ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), $"its dead-letter topic t {WaitReasons.NotEnabled}"))
+        );
 
     [Fact]
     public void Counts_agree_with_their_nouns()

@@ -74,6 +74,15 @@ export class Cluster {
     this.start(server, ...settings("listeners=PLAINTEXT://127.0.0.1:7092", `log.dirs=${this.directory}/data`, ...pairs));
   }
 
+  /** Starts the node of startAlone again, with its data and these settings. */
+  async restartAlone(...pairs: string[]) {
+    const node = this.processes.at(-1)!;
+    node.kill();
+    await once(node, "close");
+    this.log = "";
+    this.startAlone(...pairs);
+  }
+
   start(program: string, ...words: string[]) {
     const child = spawn(program, words);
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (this.log += text));

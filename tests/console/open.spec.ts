@@ -9,6 +9,14 @@ import { asScript, button, confirm, dialog, fill, inspect, row, rows, submit, te
 import { Cluster, hosts, logctl, run } from "./cluster";
 import { producerOptions } from "./shop";
 
+const quickGroups = [
+  "logcluster.console.listener=:7292",
+  "logcluster.diagnosis.window.ms=3000",
+  "group.initial.rebalance.delay.ms=0",
+  "offsets.topic.num.partitions=1",
+  "share.coordinator.state.topic.num.partitions=1",
+];
+
 let cluster: Cluster;
 
 test.use({ baseURL: "http://127.0.0.1:7292" });
@@ -177,12 +185,7 @@ test("the queues of AMQP show their figures, bindings and messages, and keep the
 });
 
 test("a running group is helped past its poison record, which is then retried alone", async ({ page }) => {
-  cluster.startAlone(
-    "logcluster.console.listener=:7292",
-    "logcluster.diagnosis.window.ms=3000",
-    "group.initial.rebalance.delay.ms=0",
-    "offsets.topic.num.partitions=1",
-  );
+  cluster.startAlone(...quickGroups);
   await cluster.waitFor(/The console listens/);
   await cluster.logctl("topics create orders dlq.orders");
   await cluster.logctl("produce dlq.orders --header __dlq.errors.topic=orders", "unrelated\n");
@@ -230,6 +233,101 @@ test("a running group is helped past its poison record, which is then retried al
   expect(await cluster.logctl("consume orders")).toBe("first\npoison\nlast\npoison\n");
   await page.goto("/");
   await expect(page.getByText("1 dead letter is waiting")).toBeVisible();
+});
+
+test("a backlog is fanned out, and the group goes on where it was or after the drained records", async ({ page }) => {
+  cluster.startAlone(...quickGroups);
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create orders");
+  await cluster.logctl("produce orders", "read\na\nb\nc\n");
+  await cluster.logctl("offsets commit billing --offset orders:0=1 --execute");
+  await page.goto("/group?name=billing");
+  await button(page, "Fan out").click();
+  await expect(dialog(page)).toContainText("up to 3 records");
+  await inspect(page, "fan-out");
+  await submit(page, "Fan out", { Partitions: "3" });
+  await button(page, "Cancel the fan-out").click();
+  await inspect(page, "fan-out-cancel");
+  await confirm(page, "Cancel fan-out", "billing");
+  expect(await cluster.logctl("consume orders --group billing --count 1")).toBe("a\n");
+
+  const wide = "orders.backlog.billing";
+  await cluster.logctl(`topics delete ${wide} --execute`);
+  await button(page, "Fan out").click();
+  await submit(page, "Fan out", { Partitions: "3" });
+  await cluster.logctl("produce orders", "newer\n");
+  await button(page, "Finish the fan-out").click();
+  await expect(dialog(page)).toContainText("Copied2Drained0");
+  await expect(button(dialog(page), "Finish")).toBeDisabled();
+  await inspect(page, "fan-out-finish");
+  expect((await cluster.logctl(`consume ${wide} --group ${wide}`)).trim().split("\n").toSorted()).toEqual(["b", "c"]);
+  await submit(page, "Finish");
+  expect(await cluster.logctl("consume orders --group billing")).toBe("newer\n");
+});
+
+test("the buttons of waiting messages and dead letters get them delivered", async ({ page }) => {
+  cluster.startAlone(...quickGroups);
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create events --config exchange.type=direct --config exchange.bindings=audit:paid");
+  await cluster.logctl("produce events --header x-routing-key=refunded", "event\n");
+  await cluster.logctl("topics create mails");
+  await cluster.logctl("produce mails", "mail\n");
+  await cluster.logctl(
+    "config alter group/mailers --set errors.deadletterqueue.topic.name=lost --set errors.deadletterqueue.copy.record.enable=true",
+  );
+  await cluster.logctl("consume mails --share-group mailers --count 1 --ack reject");
+
+  const untilOffered = (name: string) =>
+    expect(async () => {
+      await page.goto("/");
+      await expect(button(page, name)).toBeVisible({ timeout: 3000 });
+    }).toPass();
+  await untilOffered("Choose another dead-letter topic");
+  await inspect(page, "waiting");
+  await button(page, "Choose another dead-letter topic").click();
+  await inspect(page, "waiting-topic");
+  await submit(page, "Save");
+
+  await page.goto("/exchanges/events");
+  await button(page, "Set exchange.bindings of events").click();
+  await expect(dialog(page).getByLabel("Value")).toHaveValue("audit:paid");
+  await submit(page, "Save", { Value: "audit:paid,audit:refunded" });
+  await button(page, "Create audit").click();
+  await submit(page, "Create");
+  await expect.poll(() => cluster.logctl("consume audit")).toBe("event\n");
+
+  await untilOffered("Create dlq.mailers");
+  await button(page, "Create dlq.mailers").click();
+  await submit(page, "Create");
+  await expect.poll(() => cluster.logctl("consume dlq.mailers")).toBe("mail\n");
+});
+
+test("work from before the cluster was secured is taken over, but not work that has an owner", async ({ page }) => {
+  cluster.startAlone(...quickGroups);
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create old spare revoked");
+  await cluster.logctl("exchanges create events --bind old --config exchange.alternate.topic=spare");
+  await cluster.logctl("config alter group/mailers --set errors.deadletterqueue.topic.name=dlq.mails");
+  await cluster.logctl("consume old --share-group mailers");
+  await cluster.restartAlone(
+    ...quickGroups,
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found=true",
+  );
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("exchanges bind events revoked");
+  // A takeover that repeated this binding would now be refused.
+  await cluster.logctl("acls add alice all topic/revoked");
+
+  await page.goto("/");
+  await button(page, "Take over the work of events").click();
+  await expect(rows(page, "Preview")).toHaveText([/old/, /spare/]);
+  await inspect(page, "takeover");
+  await submit(page, "Take over");
+  await button(page, "Take over the work of mailers").click();
+  await submit(page, "Take over");
+  await expect(page.getByText("without an owner")).toHaveCount(0);
+  await expect(page.getByText("may not write topic/revoked")).toBeVisible();
 });
 
 test.describe("in Tokyo", () => {

@@ -13,6 +13,9 @@ public sealed partial class DeadLetterClient(AdminClient admin)
 {
     public const string EnableKey = "errors.deadletterqueue.group.enable";
 
+    /// <summary>The setting of a share group that names its dead-letter topic (KIP-1191).</summary>
+    public const string TopicKey = "errors.deadletterqueue.topic.name";
+
     /// <summary>Clocks of producers and brokers differ by less than this.</summary>
     internal const long ClockSlackMs = 60_000;
 

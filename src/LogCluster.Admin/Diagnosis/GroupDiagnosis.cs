@@ -1,5 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Admin.Transactions;
@@ -56,6 +57,12 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
 
     private async Task<DiagnosedGroup> ExplainAsync(DiagnosedGroup group)
     {
+        if (group.Notes is { IsHeld: true })
+        {
+            var topics = group.Lags.Select(lag => lag.Partition.Topic);
+            group = group with { FannedOutTopic = await BacklogFanOut.FindTopicAsync(admin, group.Description.Group, topics) };
+        }
+
         switch (group.Verdict)
         {
             case { Condition: Condition.OpenTransaction, Partitions: [var worst, ..] }:
@@ -81,6 +88,9 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
     public OpenTransaction? Transaction { get; init; }
 
     public HeavyKey? HeaviestKey { get; init; }
+
+    /// <summary>The topic whose fan-out holds the group; null without one.</summary>
+    public string? FannedOutTopic { get; init; }
 
     public IEnumerable<PartitionLag> Lags => Verdict.Sample.Partitions.Select(partition => partition.Lag);
 }

@@ -10,8 +10,9 @@ public sealed class ExchangeClient(AdminClient admin)
 {
     public const string TypeKey = "exchange.type";
     public const string BindingsKey = "exchange.bindings";
+    public const string DeadLetterKey = "exchange.deadletter.topic";
     private const string IdHeaderKey = "exchange.id.header";
-    private static readonly string[] SideTopicKeys = ["exchange.alternate.topic", "exchange.deadletter.topic", "exchange.check.topic"];
+    internal static readonly string[] SideTopicKeys = ["exchange.alternate.topic", DeadLetterKey, "exchange.check.topic"];
 
     /// <summary>The name of the exchange that delays records for a topic.</summary>
     public static string DelaysOf(string topic) => $"{topic}.delayed";
@@ -143,7 +144,7 @@ public sealed class ExchangeClient(AdminClient admin)
     /// <summary>A node accepts a target that does not exist yet, but from a person it is more likely a typo.</summary>
     private async Task<List<TopicInfo>> RequireTargetsAsync(string[] bindings)
     {
-        var names = bindings.SelectMany(list => list.Split(','), (_, binding) => binding.Split(':')[0]).ToList();
+        var names = bindings.SelectMany(list => list.Split(','), (_, binding) => ExchangeInfo.TargetOf(binding)).ToList();
         return names.ConvertAll((await admin.Cluster.DescribeAsync(names)).Require);
     }
 }
@@ -188,5 +189,7 @@ public sealed record ExchangeInfo(TopicInfo Topic, string Type, IReadOnlyList<st
     public IReadOnlyList<string> SideTopics { get; init; } = [];
 
     /// <summary>All topics that the exchange writes to.</summary>
-    public IEnumerable<string> Targets => Bindings.Select(binding => binding.Split(':')[0]).Union(SideTopics, StringComparer.Ordinal);
+    public IEnumerable<string> Targets => Bindings.Select(TargetOf).Union(SideTopics, StringComparer.Ordinal);
+
+    internal static string TargetOf(string binding) => binding.Split(':')[0].Trim();
 }

@@ -27,11 +27,17 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     /// <summary>Throws <see cref="HeldForFanOutException"/> while a fan-out of this group is under way.</summary>
     internal static async Task RequireNoneAsync(AdminClient admin, string group)
     {
+        var read = (await admin.Commits.FetchAsync(group)).Keys.Select(id => id.Topic);
+        if (await FindTopicAsync(admin, group, read) is { } fannedOut)
+            throw new HeldForFanOutException(group, fannedOut);
+    }
+
+    /// <summary>Finds the topic whose fan-out is under way, among those that a group reads; null if there is none.</summary>
+    internal static async Task<string?> FindTopicAsync(AdminClient admin, string group, IEnumerable<string> read)
+    {
         var suffix = SuffixOf(group) + CopierSuffix;
         var topics = (await admin.Cluster.DescribeAsync(null)).Topics;
-        var read = (await admin.Commits.FetchAsync(group)).Keys.Select(id => id.Topic);
-        if (read.FirstOrDefault(name => topics.ContainsKey(name + suffix)) is { } fannedOut)
-            throw new HeldForFanOutException(group, fannedOut);
+        return read.FirstOrDefault(name => topics.ContainsKey(name + suffix));
     }
 
     /// <summary>The exchange of a fan-out that has begun; null without one.</summary>
@@ -45,8 +51,14 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             _ => throw new AdminException($"Exchange {ExchangeName} does not copy {topic} to {Target}. Delete it first."),
         };
 
-    /// <summary>Finds the backlog to copy: up to the last stable offsets, and all of a partition without a commit.</summary>
-    public async Task<ExchangeSource> PlanAsync(bool isStable = false)
+    /// <summary>Finds the backlog to copy, and throws if there is none.</summary>
+    public async Task<ExchangeSource> PlanAsync() =>
+        await FindBacklogAsync(isStable: false) is { Count: > 0 } backlog
+            ? backlog
+            : throw new AdminException($"Group {group} has no backlog in {topic}.");
+
+    /// <summary>The backlog reaches up to the last stable offsets, and has all of a partition without a commit.</summary>
+    private async Task<ExchangeSource> FindBacklogAsync(bool isStable)
     {
         await admin.Holds.RequireLogClusterAsync(group);
         if (ExchangeName.Length > TopicClient.NameLengthMax)
@@ -109,7 +121,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
                 Enumerable.Range(0, partitionCount).ToDictionary(index => new TopicPartition(Target, index), _ => 0L)
             )
         );
-        var source = await PlanAsync(isStable: true);
+        var source = await FindBacklogAsync(isStable: true);
         // Each partition gets a commit, so that any later move of the group shows.
         await MoveGroupAsync(source, range => range.From);
         await admin.Topics.CreateAsync(

@@ -6,6 +6,7 @@ using LogCluster.Messaging.Store;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.Storage;
 
 namespace LogCluster.Messaging.Exchanges;
@@ -205,17 +206,19 @@ internal sealed class Exchange
             LateMs = Math.Max(0, _context.WallClockMs - oldestMs),
             WaitReasons =
             [
-                .. outboxes.Where(outbox => outbox.WaitReason is not null).Select(outbox => $"target {outbox.Topic} {outbox.WaitReason}"),
+                .. outboxes
+                    .Where(outbox => outbox.WaitReason is not null)
+                    .Select(outbox => $"{WaitReasons.Target}{outbox.Topic} {outbox.WaitReason}"),
             ],
         };
         if (_source?.WaitReason is { } reason)
             report.WaitReasons.Add(reason);
         if (State.Unroutable > 0)
-            report.WaitReasons.Add("messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
+            report.WaitReasons.Add(WaitReasons.Unroutable);
         if (State.SuspendedCrons > 0)
-            report.WaitReasons.Add("cron messages are suspended, because their authors may not write to the exchange");
+            report.WaitReasons.Add(WaitReasons.CronsDenied);
         if (State.Abandoned > 0)
-            report.WaitReasons.Add("prepared messages have had all their check-backs, and there is no dead-letter topic");
+            report.WaitReasons.Add(WaitReasons.Undecided);
         var due = outboxes
             .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Topic}", message.DueMs))
             .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));

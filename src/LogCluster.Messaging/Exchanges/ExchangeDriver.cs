@@ -6,6 +6,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.Storage.Directories;
 using Microsoft.Extensions.Logging;
 
@@ -166,7 +167,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     {
         var report = exchange.Report(pendingMax, id);
         if (IsDiskFull)
-            report.WaitReasons.Add("its disk is full; a lower retention.ms frees the messages that have left");
+            report.WaitReasons.Add(WaitReasons.DiskFull);
         return report;
     }
 

@@ -141,7 +141,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             && owners.FindDenial(Owner, StandingWork.RightsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
         )
         {
-            WaitReason = $"gets nothing, because its owner {denial}";
+            WaitReason = $"{WaitReasons.TargetDenied} {denial}";
             return null;
         }
 
@@ -277,7 +277,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private Delivery Fit(Delivery delivery)
     {
         var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
-        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, "does not exist");
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, WaitReasons.Missing);
         if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
             record = _target?.Compress(record, codec) ?? record;
         return delivery with { Record = record, Refusal = refusal };

@@ -6,6 +6,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Exchanges;
 
@@ -55,7 +56,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     {
         var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));
         if (services.Producer.Owners.FindDenial(owner, new TopicRight(AclOperation.Read, _source.Topic)) is { } denial)
-            WaitReason = $"its source is not read, because its owner {denial}";
+            WaitReason = $"{WaitReasons.SourceDenied} {denial}";
         else
             steps.Watch(FetchAsync(owner, State.SourceId, State.SourcePosition));
     }

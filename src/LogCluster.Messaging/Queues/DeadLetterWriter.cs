@@ -100,13 +100,13 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         }
         if (FindDenial() is { } denial)
         {
-            Wait($"its dead letters have lost a right: {denial}");
+            Wait($"{WaitReasons.DeadLettersDenied}: {denial}");
             return null;
         }
         var target = FindTarget(name);
         if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
         {
-            Wait($"its dead-letter topic {name} {fault}");
+            Wait($"{WaitReasons.DeadLetterTopic}{name} {fault}");
             return null;
         }
         if (FindReturning(letters) is [_, ..] returning)
@@ -150,7 +150,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public void OnError(OutgoingBatch batch, ErrorCode error)
     {
         if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
-            Wait($"its dead-letter topic {Topic} refuses records with {error}");
+            Wait($"{WaitReasons.DeadLetterTopic}{Topic} refuses records with {error}");
     }
 
     /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
@@ -218,16 +218,16 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
         var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
-            return $"does not begin with {prefix} ({PrefixKey})";
-        return name == queue.Source.TopicPartition.Topic ? "is the topic that it reads" : null;
+            return $"{WaitReasons.WrongPrefix} {prefix} ({PrefixKey})";
+        return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
 
     /// <summary>As in Kafka, a topic has to agree to dead letters.</summary>
     private string? FaultOf(DeliveryTarget? target)
     {
         if (target is null)
-            return $"does not exist; create it with {EnableKey}=true";
-        return TakesDeadLetters(target.Topic.Name) ? null : $"needs {EnableKey}=true";
+            return $"{WaitReasons.Missing}; create it with {EnableKey}=true";
+        return TakesDeadLetters(target.Topic.Name) ? null : WaitReasons.NotEnabled;
     }
 
     private async Task CreateMissingTopicAsync()

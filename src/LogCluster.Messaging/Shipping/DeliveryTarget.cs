@@ -47,9 +47,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
         var refusal = RefusalOf(record);
         if (refusal is not null || record.SizeBytesMax <= BatchBytesMax)
             return (record, refusal);
-        return rules.Compresses && FindCodec(record) is { } codec
-            ? (record with { Codec = codec }, null)
-            : (record, "needs a larger max.message.bytes");
+        return rules.Compresses && FindCodec(record) is { } codec ? (record with { Codec = codec }, null) : (record, WaitReasons.TooLarge);
     }
 
     /// <summary>Sets the codec of a record's batch, unless the topic has its own, or the record could outgrow the batch.</summary>
@@ -81,7 +79,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     private string? RefusalOf(OutgoingRecord record)
     {
         if (record.Key is null && Settings.Validation.RequiresKeys)
-            return "is compacted, and takes no record without a key";
+            return WaitReasons.Keyless;
         if (InstructionReader.Of(Settings) is not { } exchange)
             return null;
         var fault = exchange.FaultOf(
@@ -92,6 +90,6 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             },
             record.SizeBytesMax
         );
-        return fault is null ? null : $"refuses a record: {fault}";
+        return fault is null ? null : $"{WaitReasons.RefusesRecord}: {fault}";
     }
 }

@@ -19,8 +19,10 @@ internal static class ConsoleApi
         PartitionApi.Map(api);
         TopicListApi.Map(api);
         TopicApi.Map(api);
+        SettingsApi.Map(api);
         RecordApi.Map(api);
         GroupApi.Map(api);
+        FanOutApi.Map(api);
         DeadLetterApi.Map(api);
         ExchangeApi.Map(api);
         AmqpApi.Map(api);

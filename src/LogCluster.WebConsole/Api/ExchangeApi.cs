@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
@@ -28,7 +29,9 @@ internal static class ExchangeApi
         {
             var client = new ExchangeClient(admin);
             var exchange = await client.RequireAsync(name);
-            return new ExchangeDetails(RowOf(exchange), await client.DescribeAsync(exchange, PendingMax, id));
+            var status = await client.DescribeAsync(exchange, PendingMax, id);
+            var waits = status.Obstacles.Select(reason => new FindingRow(reason, Remedies.ForWait(ResourceName.Topic(name), reason)));
+            return new ExchangeDetails(RowOf(exchange), status, [.. waits]);
         });
 
     private static Task<Preview> PlanCancelAsync(Session session, string name, string id) =>
@@ -46,4 +49,5 @@ internal static class ExchangeApi
 /// <summary>An exchange with its bindings, each TOPIC or TOPIC:PATTERN, and its alternate, dead-letter and check-back topics.</summary>
 public sealed record ExchangeRow(string Name, string Type, string[] Bindings, string[] SideTopics);
 
-public sealed record ExchangeDetails(ExchangeRow Exchange, ExchangeStatus Status);
+/// <summary>The page of one exchange. Waits are the obstacles of its status, with their buttons.</summary>
+public sealed record ExchangeDetails(ExchangeRow Exchange, ExchangeStatus Status, FindingRow[] Waits);

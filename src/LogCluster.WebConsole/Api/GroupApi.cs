@@ -90,7 +90,7 @@ internal static class GroupApi
             diagnosed.Verdict.IsProblem,
             text.Sentence,
             text.Next,
-            Remedies.Of(diagnosed.Verdict, diagnosed.Transaction?.TransactionalId)
+            Remedies.Of(diagnosed)
         );
     }
 

@@ -4,12 +4,13 @@ using LogCluster.Admin.Positions;
 namespace LogCluster.WebConsole.Api;
 
 /// <summary>The plan of an operation as the pages show it, before the user confirms it.</summary>
-/// <param name="IsReady">False while members block a change of offsets, or a trim or a redrive has nothing to do.</param>
+/// <param name="IsReady">False while members block a change of offsets, a fan-out is not drained, or there is nothing to do.</param>
 /// <param name="Moves">The offsets that would move; empty for operations that move none.</param>
 /// <param name="DeadLetters">The dead letters that a redrive would send.</param>
 /// <param name="TimeMs">The time of the change that an undo would take back.</param>
 /// <param name="Changes">Other things that would change.</param>
 /// <param name="Record">The record that a group would skip.</param>
+/// <param name="Progress">How far the fan-out is that would end.</param>
 public sealed record Preview(
     string[] Warnings,
     bool IsReady,
@@ -17,7 +18,8 @@ public sealed record Preview(
     DeadLetterRow[]? DeadLetters = null,
     long? TimeMs = null,
     Difference[]? Changes = null,
-    RecordRow? Record = null
+    RecordRow? Record = null,
+    FanOutProgress? Progress = null
 )
 {
     internal static Preview Of(IReadOnlyList<PlanWarning> warnings, params IEnumerable<OffsetMove> moves) =>

@@ -1,4 +1,7 @@
 using LogCluster.Admin.Configs;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Diagnosis;
+using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Health;
 using LogCluster.Rules.Diagnosis;
 
@@ -16,11 +19,7 @@ internal static class Remedies
     public static Remedy[] Of(Finding? finding) =>
         finding switch
         {
-            Finding.GroupUnwell f =>
-            [
-                .. Of(f.Group.Verdict, f.Group.Transaction?.TransactionalId),
-                new(RemedyKind.ShowGroup, Name: f.Group.Description.Group),
-            ],
+            Finding.GroupUnwell f => [.. Of(f.Group), new(RemedyKind.ShowGroup, Name: f.Group.Description.Group)],
             Finding.UnderReplicated f => Moves(f.Partitions),
             Finding.BelowMinInSync f => Moves(f.Partitions),
             Finding.LogDamaged f => Moves([f.Partition]),
@@ -29,7 +28,7 @@ internal static class Remedies
             Finding.Moving f => ForTopics(RemedyKind.CancelMove, f.Partitions.Select(id => id.Topic)),
             Finding.Leaderless f => ForTopics(RemedyKind.ShowPartitions, f.Partitions.Select(id => id.Topic)),
             Finding.UncleanElectionPossible => [new(RemedyKind.ElectUnclean)],
-            Finding.NotCompacted f => [new(RemedyKind.Configure, f.Topic, Name: "cleanup.policy", Value: "compact")],
+            Finding.NotCompacted f => [Configure(f.Topic, "cleanup.policy", "compact")],
             Finding.TransactionLate f => [new(RemedyKind.Abort, Name: f.Id)],
             Finding.TopologyNotReady f => ForTopics(RemedyKind.CreateTopic, f.Missing),
             Finding.BrokerOutOfService f => Broker(f.Broker.Info.Id),
@@ -38,11 +37,29 @@ internal static class Remedies
             Finding.DiskFull f => Broker(f.Disk.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],
-            Finding.MessagesWait f => Show(f.Work),
-            Finding.Ownerless f => Show(f.Work),
+            Finding.MessagesWait f => [.. ForWait(f.Work, f.Reason), Show(f.Work)],
+            Finding.Ownerless { Work: var work } =>
+            [
+                work.IsTopic ? new(RemedyKind.TakeOver, work.Name) : new(RemedyKind.TakeOver, Name: work.Name),
+                Show(work),
+            ],
             Finding.CronsOwnerless f => [new(RemedyKind.ShowExchange, f.Exchange)],
             _ => [],
         };
+
+    public static Remedy[] Of(DiagnosedGroup diagnosed)
+    {
+        var remedies = Of(diagnosed.Verdict, diagnosed.Transaction?.TransactionalId);
+        if (diagnosed is not { FannedOutTopic: { } topic, Description.Group: var group })
+            return remedies;
+        // A release would be refused, and a move of the offsets would break the fan-out.
+        return
+        [
+            new(RemedyKind.FinishFanOut, topic, Name: group),
+            new(RemedyKind.CancelFanOut, topic, Name: group),
+            .. remedies.Where(one => one.Kind is not (RemedyKind.Release or RemedyKind.Reset or RemedyKind.Skip or RemedyKind.FanOut)),
+        ];
+    }
 
     /// <param name="transactionalId">The transaction for which the group waits, if it is known.</param>
     public static Remedy[] Of(GroupVerdict verdict, string? transactionalId)
@@ -55,6 +72,7 @@ internal static class Remedies
         var worst = verdict.Partitions.FirstOrDefault(one => one.Condition == verdict.Condition)?.Sample ?? first;
         var (topic, partition) = worst.Id;
         var records = new Remedy(RemedyKind.ShowRecords, topic, partition, Value: $"{worst.Lag.FirstUnreadOffset}");
+        var toEnd = new Remedy(RemedyKind.Reset, topic, Name: group, Value: "latest");
         return verdict.Condition switch
         {
             // A queue skips a record by itself, and may delete for good what a reset has passed.
@@ -64,21 +82,49 @@ internal static class Remedies
             ],
             Condition.Stuck or Condition.Crashing => [new(RemedyKind.Skip, topic, partition, group), records],
             Condition.OpenTransaction when transactionalId is not null => [new(RemedyKind.Abort, Name: transactionalId)],
-            Condition.Expiring =>
-            [
-                .. LimitsOf(worst.Retention).Select(key => new Remedy(RemedyKind.Configure, topic, Name: key, Value: "-1")),
-            ],
+            Condition.Expiring => [.. LimitsOf(worst.Retention).Select(key => Configure(topic, key, "-1"))],
             Condition.BeyondEnd => [new(RemedyKind.Reset, topic, partition, group, "latest")],
             Condition.LostRecords when worst.Lag.Committed < worst.LogStartOffset =>
             [
                 new(RemedyKind.Reset, topic, partition, group, "earliest"),
             ],
-            Condition.TooSlow or Condition.NoMembers => [records, new(RemedyKind.Reset, topic, Name: group, Value: "latest")],
+            Condition.TooSlow => [new(RemedyKind.FanOut, topic, Name: group), toEnd, records],
+            Condition.NoMembers => [records, toEnd],
             Condition.Skewed => [records, new(RemedyKind.ShowPartitions, topic)],
             Condition.Unknown => [new(RemedyKind.ShowPartitions, topic)],
             _ => [],
         };
     }
+
+    /// <param name="work">An exchange, or a queue whose dead letters wait.</param>
+    /// <param name="reason">In the words of <see cref="WaitReasons"/>.</param>
+    public static Remedy[] ForWait(ResourceName work, string reason)
+    {
+        var (topic, clause) = WaitReasons.Split(reason);
+        if (Says(WaitReasons.TargetDenied, WaitReasons.SourceDenied, WaitReasons.CronsDenied, WaitReasons.DeadLettersDenied))
+            return [new(RemedyKind.Grant)];
+        if (Says(WaitReasons.Unroutable))
+            return [Configure(work.Name, ExchangeClient.BindingsKey), Configure(work.Name, ExchangeClient.DeadLetterKey)];
+        if (Says(WaitReasons.Undecided, WaitReasons.Keyless, WaitReasons.RefusesRecord))
+            return [Configure(work.Name, ExchangeClient.DeadLetterKey)];
+        if (Says(WaitReasons.DiskFull))
+            return [Configure(work.Name, "retention.ms")];
+        if (Says(WaitReasons.WrongPrefix, WaitReasons.OwnSource))
+            return [new(RemedyKind.ChooseDeadLetterTopic, Name: work.Name)];
+        if (topic is null)
+            return [];
+        if (Says(WaitReasons.Missing))
+            return [new(RemedyKind.CreateTopic, topic, Value: work.IsTopic ? "" : $"{DeadLetterClient.EnableKey}=true")];
+        if (Says(WaitReasons.NotEnabled))
+            return [Configure(topic, DeadLetterClient.EnableKey, "true")];
+        return [Says(WaitReasons.TooLarge) ? Configure(topic, "max.message.bytes") : new(RemedyKind.ShowPartitions, topic)];
+
+        bool Says(params string[] phrases) => phrases.Any(phrase => clause.StartsWith(phrase, StringComparison.Ordinal));
+    }
+
+    /// <summary>Without a value, the form begins with the present one.</summary>
+    private static Remedy Configure(string topic, string key, string value = "") =>
+        new(RemedyKind.Configure, topic, Name: key, Value: value);
 
     private static IEnumerable<string> LimitsOf(Retention retention)
     {
@@ -94,8 +140,8 @@ internal static class Remedies
     private static Remedy[] ForTopics(RemedyKind kind, IEnumerable<string> topics) =>
         [.. topics.Distinct(StringComparer.Ordinal).Take(ButtonsMax).Select(topic => new Remedy(kind, topic))];
 
-    private static Remedy[] Show(ResourceName work) =>
-        [work.IsTopic ? new(RemedyKind.ShowExchange, work.Name) : new(RemedyKind.ShowGroup, Name: work.Name)];
+    private static Remedy Show(ResourceName work) =>
+        work.IsTopic ? new(RemedyKind.ShowExchange, work.Name) : new(RemedyKind.ShowGroup, Name: work.Name);
 
     private static Remedy[] Broker(NodeId id) => [new(RemedyKind.ShowBroker, Name: $"{id}")];
 }
@@ -103,7 +149,7 @@ internal static class Remedies
 /// <summary>A button beside a diagnosis, with the values that fill its form.</summary>
 /// <param name="Partition">Null for all those of the topic.</param>
 /// <param name="Name">A group, a transactional id, a broker, or the key of a setting.</param>
-/// <param name="Value">A position, a list of brokers, or the value of that setting.</param>
+/// <param name="Value">A position, a list of brokers, the value of that setting, or the settings of a new topic.</param>
 public sealed record Remedy(RemedyKind Kind, string Topic = "", int? Partition = null, string Name = "", string Value = "");
 
 public enum RemedyKind
@@ -111,13 +157,18 @@ public enum RemedyKind
     Skip,
     Reset,
     Release,
+    FanOut,
+    FinishFanOut,
+    CancelFanOut,
     Abort,
     Configure,
     Move,
     CancelMove,
     ElectUnclean,
     CreateTopic,
+    ChooseDeadLetterTopic,
     Grant,
+    TakeOver,
     ShowRecords,
     ShowPartitions,
     ShowGroup,

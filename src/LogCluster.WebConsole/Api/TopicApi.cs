@@ -1,12 +1,10 @@
-using LogCluster.Admin;
-using LogCluster.Admin.Configs;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Search;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
 
-/// <summary>Creates, describes, configures, trims and deletes one topic.</summary>
+/// <summary>Creates, describes, trims and deletes one topic.</summary>
 internal static class TopicApi
 {
     private const int RatePoints = 30;
@@ -17,9 +15,6 @@ internal static class TopicApi
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
         api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records a second in the last minutes, by their timestamps.");
-        api.MapGet("/topics/{topic}/config", ConfigAsync).WithSummary("The settings of a topic, with their meanings.");
-        api.MapGet("/topics/{topic}/config/change", PlanConfigAsync).WithSummary("Previews the change of a key.");
-        api.MapPost("/topics/{topic}/config", ConfigureAsync).WithSummary("Sets a key. A null value restores its default.");
         api.MapGet("/topics/{topic}/trim", PlanTrimAsync).WithSummary("Previews a trim: the log start offsets that would move.");
         api.MapPost("/topics/{topic}/trim", TrimAsync)
             .WithSummary("Deletes the records that a preview has shown. Needs the id of the topic.");
@@ -61,9 +56,6 @@ internal static class TopicApi
         );
     }
 
-    private static Task<View<ConfigRow[]>> ConfigAsync(Session session, string topic) =>
-        session.ViewAsync($"config {topic}", admin => ConfigRow.ReadAsync(admin, ResourceName.Topic(topic)));
-
     private static Task<View<RatePoint[]>> TrafficAsync(Session session, string topic, int minutes = 15) =>
         session.ViewAsync($"growth {minutes} {topic}", async admin =>
         {
@@ -72,27 +64,6 @@ internal static class TopicApi
             var counts = await TopicGrowth.CountAsync(admin, await admin.Cluster.RequireTopicAsync(topic), timesMs);
             return counts.Select((count, step) => new RatePoint(timesMs[step + 1], count * 1000.0 / stepMs)).ToArray();
         });
-
-    private static Task<Preview> PlanConfigAsync(Session session, string topic, string key, string? value) =>
-        session.CallAsync(async admin =>
-        {
-            var (resource, change) = (ResourceName.Topic(topic), ChangeOf(key, value));
-            var now = await admin.Configs.ReadAsync(resource, key);
-            return Preview.Of((await new SettingsChange(admin, resource).PlanAsync([change])).Warnings) with
-            {
-                Changes = [new(key, Units.ShowSetting(key, now), Units.ShowSetting(key, change.Value) ?? "the default")],
-            };
-        });
-
-    private static Task<Outcome> ConfigureAsync(Session session, string topic, ConfigEdit body) =>
-        session.ChangeAsync(async admin =>
-        {
-            await new SettingsChange(admin, ResourceName.Topic(topic)).ApplyAsync(new([ChangeOf(body.Key, body.Value)]));
-            return $"Changed {body.Key}.";
-        });
-
-    private static ConfigChange ChangeOf(string key, string? value) =>
-        value is null ? new(key, ConfigChange.DeleteOperation, null) : new(key, ConfigChange.SetOperation, Units.ParseSetting(key, value));
 
     private static Task<Preview> PlanTrimAsync(Session session, string topic, string to) =>
         session.CallAsync(async admin =>
@@ -145,26 +116,3 @@ public sealed record PartitionRow(
 );
 
 public sealed record RatePoint(long AtMs, double RecordsPerSecond);
-
-/// <summary>One setting. Shown is its value for people, such as 7 days.</summary>
-public sealed record ConfigRow(string Key, string? Value, string? Shown, bool IsOwn, string? Meaning)
-{
-    /// <summary>DYNAMIC_TOPIC_CONFIG in DescribeConfigs.</summary>
-    private const sbyte TopicSource = 1;
-
-    /// <summary>DEFAULT_CONFIG in DescribeConfigs.</summary>
-    private const sbyte DefaultSource = 5;
-
-    internal static async Task<ConfigRow[]> ReadAsync(AdminClient admin, ResourceName resource) =>
-        [
-            .. (await admin.Configs.DescribeAsync(resource, withDocumentation: true)).Select(key => new ConfigRow(
-                key.Name,
-                key.Value,
-                Units.ShowSetting(key.Name, key.Value),
-                resource.IsBroker ? key.ConfigSource != DefaultSource : key.ConfigSource == TopicSource,
-                key.Documentation
-            )),
-        ];
-}
-
-public sealed record ConfigEdit(string Key, string? Value);

@@ -162,6 +162,26 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
     }
 
     [Fact]
+    public async Task Logctl_finishes_a_fan_out_of_the_console_which_hands_nothing_back_early()
+    {
+        var name = await NewGroupAsync();
+        var (typed, query, target) = ($"backlog fan-out {name} {name}", $"?name={name}&topic={name}", $"{name}.backlog.{name}");
+        await _console.CallAsync(HttpMethod.Post, $"group/fan-out{query}&partitions=3");
+
+        await Wait.ForAsync(
+            () => Logctl.RunAsync($"groups diagnose {name}"),
+            result => result.Output.Contains(typed, StringComparison.Ordinal)
+        );
+        Assert.Equal($"Topic {target} is not drained.", await _console.RefusalAsync(HttpMethod.Post, $"group/fan-out/completion{query}"));
+        Assert.Equal(["4", "0"], await Logctl.ColumnsAsync($"offsets list {name}", "offset"));
+
+        await Logctl.LinesAsync($"consume {target} --group {target} --follow --count 6");
+        await Logctl.LinesAsync($"{typed} --execute");
+        await Logctl.LinesAsync($"topics delete {target} --execute");
+        await BothRefuseAsync("has no backlog", $"{typed} --partitions 3", HttpMethod.Post, $"group/fan-out{query}&partitions=3");
+    }
+
+    [Fact]
     public async Task Changes_that_delete_records_have_the_same_plans()
     {
         var name = await NewGroupAsync();

@@ -46,8 +46,6 @@ internal static class BacklogCommand
             if (running is null && context.Get(partitions) < 1)
                 throw new WrongCommandLineException("--partitions is required, with the number of consumers that will drain the backlog.");
             var source = running?.Source ?? await work.PlanAsync();
-            if (running is null && source.Count == 0)
-                throw new LogctlException($"Group {context.Get(name)} has no backlog in {source.Topic}.");
             using (var rows = context.Rows("group", "topic", "records", "target", "action"))
                 rows.Write(
                     context.Get(name),

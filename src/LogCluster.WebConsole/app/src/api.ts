@@ -12,7 +12,7 @@ export const queries = new QueryClient({
   defaultOptions: { queries: { retry: false, networkMode: "always" }, mutations: { networkMode: "always" } },
 });
 
-const refreshMs = 3000;
+export const refreshMs = 3000;
 
 /** For views that cost the cluster more. */
 export const slowRefreshMs = 20_000;
@@ -35,7 +35,13 @@ export function useLive<T>(queryKey: unknown[], read: () => Reply<T>, intervalMs
   return useQuery({ queryKey, queryFn: () => bodyOf(read()), refetchInterval: intervalMs, placeholderData: keepPreviousData });
 }
 
-/** Reads once, and again after each change: for previews, and for calls that scan a topic. */
-export function useOnce<T>(queryKey: unknown[], read: (signal: AbortSignal) => Reply<T>) {
-  return useQuery({ queryKey, queryFn: ({ signal }) => bodyOf(read(signal)), refetchOnWindowFocus: false, gcTime: 0 });
+/** Reads once, and again after each change: for previews, and for calls that scan a topic. Only an interval makes it poll. */
+export function useOnce<T>(queryKey: unknown[], read: (signal: AbortSignal) => Reply<T>, intervalMs?: number) {
+  return useQuery({
+    queryKey,
+    queryFn: ({ signal }) => bodyOf(read(signal)),
+    refetchInterval: intervalMs,
+    refetchOnWindowFocus: false,
+    gcTime: 0,
+  });
 }

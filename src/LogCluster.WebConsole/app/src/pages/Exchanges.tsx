@@ -4,6 +4,7 @@ import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
 import { Produce } from "./Produce";
+import { Remedies } from "./Remedies";
 import { Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Filter, useMatcher } from "../parts/inputs";
@@ -77,11 +78,12 @@ export function Exchange({ name }: { name: string }) {
       }
     >
       <Live query={query}>
-        {({ exchange, status }) => (
+        {({ exchange, status, waits }) => (
           <>
-            {status.obstacles.map((obstacle) => (
-              <Notice key={obstacle} tone="bad">
-                Messages are waiting: {obstacle}.
+            {waits.map(({ text, remedies }) => (
+              <Notice key={text} tone="bad">
+                <p>Messages are waiting: {text}.</p>
+                <Remedies of={remedies} />
               </Notice>
             ))}
             <Figures

@@ -1,6 +1,7 @@
 import { useState } from "react";
 import { type Schemas, api, useOnce } from "../api";
 import { positionOf } from "../format";
+import { FanOut } from "./FanOut";
 import { Excerpt } from "./RecordDialog";
 import { Opener } from "../parts/dialogs";
 import { Select } from "../parts/inputs";
@@ -15,6 +16,11 @@ export function GroupActions({ details: { group, isHeld } }: { details: Schemas[
       {isHeld !== null && (
         <Opener key={verb} label={verb} title={`${verb} ${name}`}>
           <Hold name={name} isHeld={isHeld} />
+        </Opener>
+      )}
+      {isHeld !== null && group.type !== "share" && (
+        <Opener label="Fan out" title="Fan out the backlog">
+          <FanOut {...group} />
         </Opener>
       )}
       <Opener label="Undo" title="Undo the last reset">

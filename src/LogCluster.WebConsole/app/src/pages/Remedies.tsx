@@ -3,9 +3,10 @@ import { Link } from "wouter";
 import { brokerPath, groupPath, topicPath } from "../address";
 import { type Schemas, isReadOnly } from "../api";
 import { AddAcl } from "./Access";
+import { CancelFanOut, FanOut, FinishFanOut } from "./FanOut";
 import { Hold, Reset, Skip } from "./GroupActions";
 import { CancelMove, ElectUnclean, Move } from "./PartitionActions";
-import { EditSetting } from "./Settings";
+import { ChooseDeadLetterTopic, EditPresentSetting, EditSetting, TakeOver } from "./Settings";
 import { CreateTopic } from "./Topics";
 import { AbortOpen } from "./Transactions";
 import { Dialog } from "../parts/dialogs";
@@ -27,10 +28,19 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
       };
     case "Release":
       return { label: "Release the group", form: <Hold name={name} isHeld /> };
+    case "FanOut":
+      return { label: "Fan out the backlog", form: <FanOut name={name} topics={[topic]} /> };
+    case "FinishFanOut":
+      return { label: "Finish the fan-out", form: <FinishFanOut name={name} topic={topic} /> };
+    case "CancelFanOut":
+      return { label: "Cancel the fan-out", form: <CancelFanOut name={name} topic={topic} /> };
     case "Abort":
       return { label: "Abort the transaction", form: <AbortOpen id={name} /> };
     case "Configure":
-      return { label: `Set ${name} of ${topic}`, form: <EditSetting topic={topic} name={name} initial={value} /> };
+      return {
+        label: `Set ${name} of ${topic}`,
+        form: value ? <EditSetting topic={topic} name={name} initial={value} /> : <EditPresentSetting topic={topic} name={name} />,
+      };
     case "Move":
       return { label: `Move ${place}`, form: <Move topic={topic} partition={partition} initial={value} /> };
     case "CancelMove":
@@ -38,7 +48,11 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
     case "ElectUnclean":
       return { label: "Elect leaders anyway", form: <ElectUnclean /> };
     case "CreateTopic":
-      return { label: `Create ${topic}`, form: <CreateTopic name={topic} /> };
+      return { label: `Create ${topic}`, form: <CreateTopic name={topic} config={value} /> };
+    case "ChooseDeadLetterTopic":
+      return { label: "Choose another dead-letter topic", form: <ChooseDeadLetterTopic name={name} /> };
+    case "TakeOver":
+      return { label: `Take over the work of ${topic || name}`, form: <TakeOver name={topic || name} isExchange={topic !== ""} /> };
     case "Grant":
       return { label: "Grant the right", form: <AddAcl /> };
     case "ShowRecords":

@@ -1,5 +1,5 @@
 import { useState } from "react";
-import { type Schemas, api, slowRefreshMs, useLive } from "../api";
+import { type Schemas, api, slowRefreshMs, useLive, useOnce } from "../api";
 import { type Column, Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Field, Filter, useMatcher } from "../parts/inputs";
@@ -66,6 +66,21 @@ function Settings({ config, more }: { config: ReturnType<typeof useTopicConfig>;
 /** Apache Kafka's texts have HTML tags. */
 const meaningOf = (row: Row) => row.meaning?.replace(/<\/?[a-z][^>]*>/g, "");
 
+/** For a diagnosis that knows the key to change, but not its new value. */
+export function EditPresentSetting({ topic, name }: { topic: string; name: string }) {
+  const config = useOnce(["present config", topic], (signal) =>
+    api.GET("/api/topics/{topic}/config", { params: { path: { topic } }, signal }),
+  );
+  return (
+    <Live query={config}>
+      {(rows) => {
+        const row = rows.find(({ key }) => key === name);
+        return <EditSetting topic={topic} name={name} initial={row?.shown ?? ""} meaning={row && meaningOf(row)} />;
+      }}
+    </Live>
+  );
+}
+
 export function EditSetting({ topic, name, initial, meaning }: { topic: string; name: string; initial: string; meaning?: string }) {
   const [value, setValue] = useState(initial);
   const path = { topic };
@@ -87,6 +102,41 @@ export function EditSetting({ topic, name, initial, meaning }: { topic: string; 
         onChange={(event) => setValue(event.target.value)}
         hint={`${name.endsWith(".ms") ? "A duration such as 7d or 90s, or milliseconds. " : ""}Leave it empty for the default.`}
       />
+    </Planned>
+  );
+}
+
+export function ChooseDeadLetterTopic({ name }: { name: string }) {
+  const [value, setValue] = useState(`dlq.${name}`);
+  const edit = { key: "errors.deadletterqueue.topic.name", value };
+  return (
+    <Planned
+      verb="Save"
+      inputs={[name, edit]}
+      plan={(signal) => api.GET("/api/group/config/change", { params: { query: { name, ...edit } }, signal })}
+      apply={() => api.POST("/api/group/config", { params: { query: { name } }, body: edit })}
+    >
+      {/* Without a topic, the queue would drop the letters that wait. */}
+      <Field
+        label="Topic"
+        value={value}
+        onChange={(event) => setValue(event.target.value.trim())}
+        required
+        hint="The waiting letters go there, too."
+      />
+    </Planned>
+  );
+}
+
+export function TakeOver(query: { name: string; isExchange: boolean }) {
+  return (
+    <Planned
+      verb="Take over"
+      inputs={[query]}
+      plan={(signal) => api.GET("/api/takeover", { params: { query }, signal })}
+      apply={() => api.POST("/api/takeover", { params: { query } })}
+    >
+      <p>The work then runs with your rights, and counts in your quota. It waits if you lose a right, so do this as a user that stays.</p>
     </Planned>
   );
 }

@@ -77,7 +77,7 @@ export function Topics() {
   );
 }
 
-export function CreateTopic({ name }: { name?: string }) {
+export function CreateTopic({ name, config }: { name?: string; config?: string }) {
   const send = (field: Fields) =>
     api.POST("/api/topics", {
       body: {
@@ -110,6 +110,7 @@ export function CreateTopic({ name }: { name?: string }) {
       <Lines
         label="Settings"
         name="config"
+        defaultValue={config}
         placeholder="retention.ms=7d"
         hint="One on each line. The page of the topic explains every key."
       />

@@ -4,7 +4,7 @@ import { visible } from "../bytes";
 import { asCount, withTimes } from "../format";
 import { Table } from "./Table";
 import { Change, type ChangeProps, Differences } from "./dialogs";
-import { Field } from "./inputs";
+import { Field, type Fields } from "./inputs";
 import { Loaded, Notice } from "./layout";
 
 type Preview = Schemas["Preview"];
@@ -14,18 +14,20 @@ type PlannedProps = Pick<ChangeProps, "verb" | "confirm" | "next"> & {
   confirmIfWarned?: string;
   /** The inputs of the plan. It is read again when one changes. */
   inputs: unknown[];
+  /** For a plan that becomes ready by itself: how often it is read again. */
+  intervalMs?: number;
   plan: (signal: AbortSignal) => Reply<Preview>;
-  apply: (preview: Preview) => Reply<Schemas["Outcome"]>;
+  apply: (preview: Preview, field: Fields) => Reply<Schemas["Outcome"]>;
   show?: (preview: Preview) => ReactNode;
   children?: ReactNode;
 };
 
 /** The form of an operation: it shows the server's plan with its warnings, or the refusal. The rules are all on the server. */
-export function Planned({ confirmIfWarned, inputs, plan, apply, show, children, ...change }: PlannedProps) {
-  const query = useOnce([change.verb, ...inputs], plan);
+export function Planned({ confirmIfWarned, inputs, intervalMs, plan, apply, show, children, ...change }: PlannedProps) {
+  const query = useOnce([change.verb, ...inputs], plan, intervalMs);
   const confirm = query.data?.warnings.length ? confirmIfWarned : undefined;
   return (
-    <Change confirm={confirm} {...change} isReady={query.isSuccess && query.data.isReady} send={() => apply(query.data!)}>
+    <Change confirm={confirm} {...change} isReady={query.isSuccess && query.data.isReady} send={(field) => apply(query.data!, field)}>
       {children}
       <Loaded query={query}>
         {(preview) => (

@@ -1,0 +1,46 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Exchanges;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// Makes the caller the owner of the ownerless work of an exchange or a group, by repeating its settings (decision 0022). It repeats
+/// nothing that has an owner, so an operator lends no rights to the binding of a tenant.
+/// </summary>
+public sealed class WorkTakeover(AdminClient admin, ResourceName work)
+{
+    public async Task<TakeoverPlan> PlanAsync()
+    {
+        string[] keys = work.IsTopic
+            ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys]
+            : [DeadLetterClient.TopicKey];
+        var settings = await admin.Configs.DescribeAsync(work, withDocumentation: false, keys);
+        var owners = (await admin.Configs.ReadOwnersAsync([work]))[0].Owners;
+        var topics = new SortedSet<string>(owners.Where(one => one.Owner.Length == 0).Select(one => one.Topic), StringComparer.Ordinal);
+        return new(topics, [.. settings.Select(setting => RepetitionOf(setting.Name, setting.Value ?? "", topics)).OfType<ConfigChange>()]);
+    }
+
+    /// <summary>Throws <see cref="AdminException"/> if the plan is empty, or the caller lacks a right that the work needs.</summary>
+    public Task ApplyAsync(TakeoverPlan plan) =>
+        plan.Repetitions.Count > 0
+            ? admin.Configs.ApplyAsync(work, plan.Repetitions, validateOnly: false)
+            : throw new AdminException($"No work of {work} lacks an owner.");
+
+    /// <summary>Null if the setting names none of these topics.</summary>
+    private static ConfigChange? RepetitionOf(string key, string value, SortedSet<string> topics)
+    {
+        if (key == ExchangeClient.BindingsKey)
+        {
+            var bindings = value.Split(',').Where(binding => topics.Contains(ExchangeInfo.TargetOf(binding))).ToList();
+            return bindings.Count > 0 ? new(key, ConfigChange.AppendOperation, string.Join(',', bindings)) : null;
+        }
+
+        var topic = key == ExchangeSource.Key ? ExchangeSource.Parse(value)?.Topic : value.Trim();
+        return topic is not null && topics.Contains(topic) ? new(key, ConfigChange.SetOperation, value) : null;
+    }
+}
+
+/// <summary>The topics whose work gets an owner, and the settings that name them.</summary>
+public sealed record TakeoverPlan(IReadOnlyCollection<string> Topics, IReadOnlyList<ConfigChange> Repetitions);
