@@ -164,7 +164,8 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
     private async Task CheckQueueAsync(params string[] libraries)
     {
         const int JobCount = 20_000;
-        var (name, printed) = ($"jobs-{string.Join('-', libraries)}", new ConcurrentQueue<string>());
+        var name = $"jobs-{string.Join('-', libraries)}";
+        var (ofFirst, ofSecond) = (new ConcurrentQueue<string>(), new ConcurrentQueue<string>());
         await Logctl.LinesAsync($"topics create {name} dlq.{name} --partitions 2 --config errors.deadletterqueue.group.enable=true");
         await Logctl.LinesAsync(
             $"config alter group/{name} --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=dlq.{name}"
@@ -182,19 +183,21 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
             );
         await Logctl.LinesAsync($"produce {name}", "poison\nbusy");
         var habits = new ClientHabits(live.Broker.Bootstrap, name);
-        await using var first = habits.StartWorker(libraries[0], printed);
+        await using var first = habits.StartWorker(libraries[0], ofFirst);
         // A worker of librdkafka would be done before a JVM has started.
-        await Wait.UntilAsync(() => !printed.IsEmpty);
-        await using var second = libraries is [_, var other] ? habits.StartWorker(other, printed) : null;
+        await Wait.UntilAsync(() => !ofFirst.IsEmpty);
+        await using var second = libraries is [_, var other] ? habits.StartWorker(other, ofSecond) : null;
 
         List<string> expected = [.. jobs, "poison", .. Enumerable.Repeat("busy", 5)];
-        await Wait.UntilAsync(() => printed.Count >= expected.Count);
+        await Wait.UntilAsync(() => ofFirst.Count + ofSecond.Count >= expected.Count);
         await Wait.ForAsync(() => Logctl.ColumnsAsync($"consume dlq.{name}", "offset"), letters => letters.Length == 2);
-        Assert.Equal(expected.Order(StringComparer.Ordinal), printed.Order(StringComparer.Ordinal));
-        Assert.True(
-            printed.Take(JobCount / 2).DistinctBy(job => job[0]).Count() == 2,
-            $"Each hundredth job, as they came: {string.Join(' ', printed.Chunk(100).Select(hundred => hundred[0]))}"
-        );
+        Assert.Equal(expected.Order(StringComparer.Ordinal), ofFirst.Concat(ofSecond).Order(StringComparer.Ordinal));
+        // Two workers get a partition each, and then the faster one decides which partition is drained first.
+        if (second is null)
+            Assert.True(
+                ofFirst.Take(JobCount / 2).DistinctBy(job => job[0]).Count() == 2,
+                $"Each hundredth job, as they came: {string.Join(' ', ofFirst.Chunk(100).Select(hundred => hundred[0]))}"
+            );
     }
 
     private Task<CommandResult> UntilAssignedAsync(string group, int memberCount) =>
