@@ -291,6 +291,8 @@ test("the buttons of waiting messages and dead letters get them delivered", asyn
   await page.goto("/exchanges/events");
   await button(page, "Set exchange.bindings of events").click();
   await expect(dialog(page).getByLabel("Value")).toHaveValue("audit:paid");
+  await expect(rows(page, "Preview")).toHaveCount(1);
+  await expect(button(dialog(page), "Save"), "an unchanged list would change its owners").toBeDisabled();
   await submit(page, "Save", { Value: "audit:paid,audit:refunded" });
   await button(page, "Create audit").click();
   await submit(page, "Create");

@@ -11,12 +11,13 @@ namespace LogCluster.Admin.Operations;
 /// </summary>
 public sealed class WorkTakeover(AdminClient admin, ResourceName work)
 {
+    /// <summary>The keys that name standing work. Whoever sets one to the value that it has takes all that work over.</summary>
+    public static string[] KeysOf(ResourceName work) =>
+        work.IsTopic ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys] : [DeadLetterClient.TopicKey];
+
     public async Task<TakeoverPlan> PlanAsync()
     {
-        string[] keys = work.IsTopic
-            ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys]
-            : [DeadLetterClient.TopicKey];
-        var settings = await admin.Configs.DescribeAsync(work, withDocumentation: false, keys);
+        var settings = await admin.Configs.DescribeAsync(work, withDocumentation: false, KeysOf(work));
         var owners = (await admin.Configs.ReadOwnersAsync([work]))[0].Owners;
         var topics = new SortedSet<string>(owners.Where(one => one.Owner.Length == 0).Select(one => one.Topic), StringComparer.Ordinal);
         return new(topics, [.. settings.Select(setting => RepetitionOf(setting.Name, setting.Value ?? "", topics)).OfType<ConfigChange>()]);

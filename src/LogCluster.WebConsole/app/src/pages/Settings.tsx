@@ -122,7 +122,7 @@ export function ChooseDeadLetterTopic({ name }: { name: string }) {
         value={value}
         onChange={(event) => setValue(event.target.value.trim())}
         required
-        hint="The waiting letters go there, too."
+        hint="The waiting letters go there, too. The cluster then writes them with your rights."
       />
     </Planned>
   );
