@@ -132,7 +132,7 @@ setup-helm:
 
 helm-test: setup-test setup-helm multi-call ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
 	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes NATIVE_PROGRAMS=$(PROGRAMS) \
-	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=normal' \
+	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=detailed' \
 	    --filter 'FullyQualifiedName~Interop.Kubernetes$(if $(ARGS),&($(ARGS)))'
 
 .PHONY: packages packages-test
