@@ -5,8 +5,8 @@ namespace LogCluster.Cli.Tests.Documents;
 
 /// <summary>
 /// The machines that a page names, as processes on loopback. A name has the role and the id: node1, controller2, broker3. The first three
-/// are the controllers. A name without a number is a cluster of its own. It plays the parts of ssh, systemctl, dpkg, and of exec in docker
-/// and kubectl, and runs all other commands. Disposing kills the nodes.
+/// are the controllers. A name without a number is a cluster of its own. It plays the parts of ssh, systemctl, dpkg, and of exec in docker,
+/// and runs all other commands. Disposing kills the nodes.
 /// </summary>
 /// <param name="pageSettings">Settings that each node gets besides its addresses.</param>
 internal sealed partial class PageCluster(string[] hosts, string[] pageSettings) : IDisposable
@@ -49,8 +49,8 @@ internal sealed partial class PageCluster(string[] hosts, string[] pageSettings)
                 await StopAsync(host);
                 await StartAsync(host, "logcluster");
                 return "";
-            case ["docker" or "kubectl", "exec", _, .. var words]:
-                return await RunInShellAsync(string.Join(' ', words.SkipWhile(word => word == "--")));
+            case ["docker", "exec", _, .. var words]:
+                return await RunInShellAsync(string.Join(' ', words));
             case [var script, .. var words] when script.StartsWith("kafka-", StringComparison.Ordinal):
                 var result = await KafkaTools.Run(script["kafka-".Length..^".sh".Length], [.. words.Select(OnLoopback)]).TryAsync();
                 return result.Output + result.Errors;

@@ -26,11 +26,6 @@ public sealed partial class PageCommandsTests : IDisposable
         "docker load --input artifacts/image/logcluster-0.9.0-image-amd64.tar.xz",
         "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.9.0",
         "docker load --input artifacts/image/logcluster-8.4.0-compat-0.9.0-image-amd64.tar.xz",
-        // They need Kubernetes, where "make helm-test" tests the chart.
-        "helm test mine",
-        "helm rollback mine",
-        "helm uninstall mine",
-        "kubectl delete pvc -l app.kubernetes.io/instance=mine",
     ];
 
     private static readonly string[] Clients = ["logctl", "kcat", "curl"];
@@ -119,7 +114,14 @@ public sealed partial class PageCommandsTests : IDisposable
     public async Task The_chart_accepts_the_values_of_each_installation_and_upgrade()
     {
         var values = _directory.Write("values.yaml", string.Concat(UserPages.Blocks("yaml")));
-        foreach (var line in CommandsOf("helm"))
+        // The steps of a recovery build on each other's values, so they do not render alone.
+        var steps = PageStep
+            .AllOf(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/kubernetes.md")))
+            .Select(step => step.Line)
+            .Where(line =>
+                line.Split(' ') is ["helm", "install" or "upgrade", ..] && !line.Contains("recoverQuorum", StringComparison.Ordinal)
+            );
+        foreach (var line in CommandsOf("helm").Concat(steps))
         {
             Assert.Matches("^helm (install|upgrade) mine helm/logcluster ", line);
             await Helm.TemplateAsync(Replace(line, (" --reset-then-reuse-values", ""), ("values.yaml", values), ("'", "")).Split(' ')[4..]);

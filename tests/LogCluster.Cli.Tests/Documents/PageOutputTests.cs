@@ -9,14 +9,13 @@ namespace LogCluster.Cli.Tests.Documents;
 public sealed partial class PageOutputTests
 {
     private const string MovePage = "docs/move-from-kafka.md";
-    private const string Gap = "...";
 
     public static TheoryData<string> Pages =>
         [
             .. Directory
                 .GetFiles(Path.Combine(Repository.Root, "docs"), "*.md", SearchOption.AllDirectories)
                 .Append(Path.Combine(Repository.Root, "README.md"))
-                .Where(file => Step().IsMatch(File.ReadAllText(file)))
+                .Where(file => PageStep.AllOf(File.ReadAllText(file)).Exists(step => !step.NeedsKubernetes))
                 .Select(file => Path.GetRelativePath(Repository.Root, file))
                 .Where(page => page != MovePage)
                 .Order(StringComparer.Ordinal),
@@ -38,7 +37,7 @@ public sealed partial class PageOutputTests
     [InlineData("a\n...\nd", "a\nb\nc\nd", true)]
     [InlineData("a\n...\nd", "a\nb\nc", false)]
     public void Only_values_that_vary_may_differ(string shown, string printed, bool isSame) =>
-        Assert.Equal(isSame, IsSame(shown, printed, masksNumbers: false));
+        Assert.Equal(isSame, new PageStep("", shown).Shows(printed, masksNumbers: false));
 
     private static async Task FollowAsync(string page, string service)
     {
@@ -48,18 +47,15 @@ public sealed partial class PageOutputTests
         using var cluster = new PageCluster(hosts, [.. Setting().Matches(text).Select(setting => setting.Value)]);
         await cluster.StartAsync(service);
         var updated = text;
-        foreach (var step in Step().Matches(text).AsEnumerable())
+        foreach (var step in PageStep.AllOf(text).Where(step => !step.NeedsKubernetes))
         {
-            var (line, shown) = (step.Groups["line"].Value, step.Groups["output"]);
+            var (line, shown) = step;
             var printed = await cluster.RunAsync(line);
             if (IsShown(printed))
                 continue;
-            if (
-                Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") == "1"
-                && !shown.Value.Contains(Gap, StringComparison.Ordinal)
-            )
+            if (Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") == "1" && !step.IsShortened)
             {
-                updated = updated[..^(text.Length - shown.Index)] + printed + text[(shown.Index + shown.Length)..];
+                updated = updated[..^(text.Length - step.ShownAt)] + printed + text[(step.ShownAt + shown.Length)..];
                 await File.WriteAllTextAsync(path, updated);
                 continue;
             }
@@ -67,37 +63,13 @@ public sealed partial class PageOutputTests
             // A reader is slower than this test, so the cluster may take a moment to get there.
             await Wait.ForAsync(() => cluster.RunAsync(line), IsShown, goal: $"{line} to print\n{shown}It first printed\n{printed}");
 
-            // With several nodes, chance decides on leaders, epochs and placement.
-            bool IsShown(string output) => IsSame(shown.Value, output, masksNumbers: cluster.Members.Length > 1);
+            bool IsShown(string output) => step.Shows(output, masksNumbers: cluster.Members.Length > 1);
         }
     }
-
-    private static bool IsSame(string shown, string printed, bool masksNumbers)
-    {
-        var parts = shown.Split(Gap).Select(part => Regex.Escape(Mask(part)));
-        return Regex.IsMatch(Mask(printed), $"^{string.Join(".*", parts)}$", RegexOptions.None, Wait.Patience);
-
-        string Mask(string text)
-        {
-            text = Varying().Replace(string.Join(' ', text.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries)), "#");
-            return masksNumbers ? Number().Replace(text, "#") : text;
-        }
-    }
-
-    /// <summary>A command with its output. One inside a comment prepares the cluster, and readers do not see it.</summary>
-    [GeneratedRegex(@"^\$ (?<line>.+)\n(?<output>((?!\$ |```|-->).*\n)*)", RegexOptions.Multiline | RegexOptions.ExplicitCapture)]
-    private static partial Regex Step();
 
     [GeneratedRegex("(?<=<!-- machines: ).+(?= -->)")]
     private static partial Regex Machines();
 
     [GeneratedRegex("(?<=<!-- setting: ).+(?= -->)")]
     private static partial Regex Setting();
-
-    /// <summary>Times, ages, sizes, percentages and ids.</summary>
-    [GeneratedRegex(@"\d{4}-[\d-]+T[\d:.]+Z|[\d.]+ (s|min|[KMGT]?B|%)(?![\w-])|(?<!\S)[\w-]{22}(?!\S)", RegexOptions.ExplicitCapture)]
-    private static partial Regex Varying();
-
-    [GeneratedRegex(@"\d+")]
-    private static partial Regex Number();
 }

@@ -1,16 +1,57 @@
+using System.Diagnostics;
+using Xunit.Abstractions;
+
 namespace LogCluster.Interop.Kubernetes;
 
-/// <summary>The other ways in which the chart gets into a real Kubernetes: rendered, through kustomize, and as a subchart.</summary>
+/// <summary>The ways in which the chart gets into a real Kubernetes: with helm, rendered, through kustomize, and as a subchart.</summary>
 [Collection(nameof(OnKubernetes))]
-public sealed class DeploymentTests
+public sealed class DeploymentTests(ITestOutputHelper output)
 {
+    /// <summary>It also prints the time of each task, for bench/RESULTS.md.</summary>
+    [KubernetesFact]
+    public async Task A_release_goes_from_its_installation_to_its_removal_as_the_page_shows()
+    {
+        const string NodePort = "32400";
+        const string Retention = "kubectl exec mine-0 -- logctl config describe broker/0";
+        await using var shell = await OperatorShell.OpenAsync("shop");
+        await FollowAsync("Install it");
+        await shell.RunAsync("kubectl exec mine-0 -- logctl topics create orders --partitions 5");
+        await shell.ProduceAsync("kept");
+
+        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/kubernetes.md"));
+        // The release that other tests share has the port of the page.
+        await shell.WriteAsync(
+            "values.yaml",
+            page.Split("```yaml\n")[1].Split("```")[0].Replace("32100", NodePort, StringComparison.Ordinal)
+        );
+        await FollowAsync("Expose it");
+        Assert.Equal("kept", await shell.RunAsync($"kcat -b 127.0.0.1:{NodePort} -C -t orders -e -q"));
+
+        await FollowAsync("Change or upgrade it");
+        Assert.Matches("log.retention.hours +3 days", await shell.RunAsync(Retention));
+        await FollowAsync("Roll back");
+        Assert.DoesNotMatch("log.retention.hours +3 days", await shell.RunAsync(Retention));
+
+        await FollowAsync("Scale");
+        Assert.Equal("kept", await shell.ConsumeAsync("mine-4"));
+        await FollowAsync("Remove it");
+        Assert.Empty(await shell.RunAsync("kubectl get statefulset,pvc -o name"));
+
+        async Task FollowAsync(string heading)
+        {
+            var clock = Stopwatch.StartNew();
+            await shell.FollowAsync("kubernetes.md", heading);
+            output.WriteLine($"{heading}: {clock.Elapsed.TotalSeconds:F0} s");
+        }
+    }
+
     [KubernetesFact]
     public async Task Rendered_objects_are_applied_changed_and_changed_back()
     {
         const string First = "{topics: [{name: orders}], users: [{name: shop, secret: shop}]}";
         await using var shell = await OperatorShell.OpenAsync("rendered");
         await shell.RunAsync("kubectl create secret generic shop --from-literal password=a-long-test-password");
-        await ApplyAsync(First);
+        await ApplyAsync(First, isFirst: true);
         await shell.ProduceAsync("kept");
         Assert.Contains("shop", await shell.RunAsync("kubectl exec mine-0 -- logctl users list"), StringComparison.Ordinal);
         Assert.DoesNotMatch("created|pruned", await ApplyAsync(First));
@@ -24,10 +65,10 @@ public sealed class DeploymentTests
         await shell.VotersAsync(3);
         Assert.Equal("kept", await shell.ConsumeAsync());
 
-        async Task<string> ApplyAsync(string values)
+        async Task<string> ApplyAsync(string values, bool isFirst = false)
         {
             await shell.WriteAsync("values.yaml", values);
-            return await shell.FollowAsync("kubernetes.md", "Deploy from Git");
+            return await shell.FollowAsync("kubernetes.md", "Deploy from Git", compares: isFirst);
         }
     }
 

@@ -25,19 +25,24 @@ internal sealed class OperatorShell : IAsyncDisposable
     /// <summary>Returns what the commands print to stdout, without the last line feed. Throws if one fails.</summary>
     public async Task<string> RunAsync(string commands) => (await Bash(commands).OutputAsync()).Trim();
 
-    /// <summary>Runs the <c>bash</c> blocks under a heading of a page in docs, and returns both of their outputs.</summary>
-    public async Task<string> FollowAsync(string page, string heading)
+    /// <summary>Types the commands under a heading of a page in docs, and returns what they print. Each must succeed.</summary>
+    /// <param name="compares">Each must also print what the page shows. False if the cluster is not the one of the page.</param>
+    public async Task<string> FollowAsync(string page, string heading, bool compares = true)
     {
         var text = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs", page));
-        var blocks = text.Split($"\n## {heading}\n")[1].Split("\n## ")[0].Split("```bash\n")[1..];
-        Assert.NotEmpty(blocks);
+        var steps = PageStep.AllOf(text.Split($"\n## {heading}\n")[1].Split("\n## ")[0]);
+        Assert.NotEmpty(steps);
         var printed = new List<string>();
-        foreach (var line in blocks.SelectMany(block => block.Split("\n```")[0].Replace("\\\n", "", StringComparison.Ordinal).Split('\n')))
+        foreach (var step in steps)
         {
-            var typed = line.Replace("--namespace default", $"--namespace {_namespace}", StringComparison.Ordinal);
-            var (exitCode, output, errors) = await Bash(typed).TryAsync();
-            Assert.True(exitCode == 0, $"{typed}\n{output}{errors}");
-            printed.Add(output + errors);
+            var typed = step
+                .Line.Replace("--namespace default", $"--namespace {_namespace}", StringComparison.Ordinal)
+                .Replace("REGISTRY/", "", StringComparison.Ordinal);
+            var (exitCode, output, _) = await Bash(typed).WithErrorsInOutput().TryAsync();
+            Assert.True(exitCode == 0, $"{typed}\n{output}");
+            var isShown = step.Shows(output.Replace(_namespace, "default", StringComparison.Ordinal), masksNumbers: true);
+            Assert.True(isShown || !compares, $"{typed} printed\n{output}But {page} shows\n{step.Shown}");
+            printed.Add(output);
         }
 
         return string.Concat(printed);
