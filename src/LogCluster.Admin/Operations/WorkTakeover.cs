@@ -11,7 +11,7 @@ namespace LogCluster.Admin.Operations;
 /// </summary>
 public sealed class WorkTakeover(AdminClient admin, ResourceName work)
 {
-    /// <summary>The keys that name standing work. Whoever sets one to the value that it has takes all that work over.</summary>
+    /// <summary>The keys that name standing work. A caller that sets one to its present value takes all that work over.</summary>
     public static string[] KeysOf(ResourceName work) =>
         work.IsTopic ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys] : [DeadLetterClient.TopicKey];
 
