@@ -1,8 +1,8 @@
 namespace LogCluster.Rules;
 
 /// <summary>
-/// The words in which a node reports why the messages of an exchange, or the dead letters of a queue, wait. Tools choose the cure by them,
-/// so a changed phrase takes the cure away from a tool of another version.
+/// A node uses these phrases to report why messages or dead letters wait. The console matches them to choose its buttons.
+/// Keep them stable, because the console may be of another version than the node.
 /// </summary>
 public static class WaitReasons
 {
@@ -10,7 +10,7 @@ public static class WaitReasons
     public const string Target = "target ";
     public const string DeadLetterTopic = "its dead-letter topic ";
 
-    // How such a clause begins.
+    // That clause begins with one of these.
     public const string Missing = "does not exist";
     public const string TooLarge = "needs a larger max.message.bytes";
     public const string Keyless = "is compacted, and takes no record without a key";
@@ -20,7 +20,7 @@ public static class WaitReasons
     public const string WrongPrefix = "does not begin with";
     public const string OwnSource = "is the topic that it reads";
 
-    // How the other reasons begin.
+    // A reason without a topic begins with one of these.
     public const string Unroutable = "messages match no binding, and there is neither an alternate topic nor a dead-letter topic";
     public const string Undecided = "prepared messages have had all their check-backs, and there is no dead-letter topic";
     public const string DiskFull = "its disk is full; a lower retention.ms frees the messages that have left";

@@ -52,16 +52,20 @@ public sealed class RemediesTests
     [InlineData("target t answers NotEnoughReplicas for partition 0", "ShowPartitions t; ")]
     [InlineData(WaitReasons.Unroutable, "Configure x exchange.bindings; Configure x exchange.deadletter.topic; ")]
     [InlineData(WaitReasons.DiskFull, "Configure x retention.ms; ")]
+    [InlineData(WaitReasons.Undecided, "Configure x exchange.deadletter.topic; ")]
+    [InlineData($"target t {WaitReasons.Keyless}", "Configure x exchange.deadletter.topic; ")]
+    [InlineData(WaitReasons.CronsDenied, "Grant; ")]
+    [InlineData($"{WaitReasons.SourceDenied} User:a may not read topic/t", "Grant; ")]
     [InlineData("a reason of a later version", "")]
     public void The_reason_of_a_wait_chooses_the_action(string reason, string expected) =>
         Assert.Equal($"{expected}ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), reason)));
 
-    [Fact]
-    public void Dead_letters_that_wait_for_the_consent_of_their_topic_get_it() =>
-        Assert.Equal(
-            "Configure t errors.deadletterqueue.group.enable true; ShowGroup g",
-            ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), $"its dead-letter topic t {WaitReasons.NotEnabled}"))
-        );
+    [Theory]
+    [InlineData($"its dead-letter topic t {WaitReasons.NotEnabled}", "Configure t errors.deadletterqueue.group.enable true")]
+    [InlineData($"its dead-letter topic t {WaitReasons.OwnSource}", "ChooseDeadLetterTopic g")]
+    [InlineData($"{WaitReasons.DeadLettersDenied}: User:a may not write topic/t", "Grant")]
+    public void The_reason_why_dead_letters_wait_chooses_the_action(string reason, string expected) =>
+        Assert.Equal($"{expected}; ShowGroup g", ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), reason)));
 
     [Fact]
     public void Counts_agree_with_their_nouns()

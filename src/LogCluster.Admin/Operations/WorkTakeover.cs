@@ -15,6 +15,7 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
     public static string[] KeysOf(ResourceName work) =>
         work.IsTopic ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys] : [DeadLetterClient.TopicKey];
 
+    /// <summary>Finds the ownerless work. The plan is empty without an authorizer, and on Apache Kafka.</summary>
     public async Task<TakeoverPlan> PlanAsync()
     {
         var settings = await admin.Configs.DescribeAsync(work, withDocumentation: false, KeysOf(work));

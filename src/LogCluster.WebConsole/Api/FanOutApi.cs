@@ -39,7 +39,7 @@ internal static class FanOutApi
             if (partitions < 1)
                 throw Input.BadRequest("A fan-out needs at least one partition.");
             var fanOut = new BacklogFanOut(admin, name, topic);
-            // Its refusals must come before the group is held.
+            // Plan first, so that a refused fan-out does not leave the group held.
             await fanOut.PlanAsync();
             await fanOut.BeginAsync(partitions);
             return $"Copying the backlog of {name} to {fanOut.Target}.";

@@ -10,7 +10,7 @@ namespace LogCluster.WebConsole.Api;
 /// <param name="TimeMs">The time of the change that an undo would take back.</param>
 /// <param name="Changes">Other things that would change.</param>
 /// <param name="Record">The record that a group would skip.</param>
-/// <param name="Progress">How far the fan-out is that would end.</param>
+/// <param name="Progress">The progress of a fan-out.</param>
 public sealed record Preview(
     string[] Warnings,
     bool IsReady,
