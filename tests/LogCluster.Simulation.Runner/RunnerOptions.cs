@@ -16,9 +16,8 @@ internal sealed record RunnerOptions(
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, transactions, durability, cluster, "
-        + "reassignments, unreplicated, network, "
-        + "journal or quorum";
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-limits, transactions, durability, "
+        + "cluster, reassignments, unreplicated, network, journal or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
@@ -34,6 +33,7 @@ internal sealed record RunnerOptions(
         ("queues", 20),
         ("exchanges", 20),
         ("amqp", 20),
+        ("amqp-limits", 20),
         ("cluster", 20),
         ("network", 20),
         ("reassignments", 40),

@@ -7,6 +7,12 @@ namespace LogCluster.Simulation.Amqp;
 /// <summary>A program behind a load balancer: each of its connections goes to any node.</summary>
 internal abstract class AmqpActor(ClusterWorkload workload, string name) : PatientClient(workload, name)
 {
+    /// <summary>After the faults, anything that a client waits for must happen within this time.</summary>
+    protected static readonly TimeSpan Patience = TimeSpan.FromSeconds(40);
+
+    /// <summary>Virtual time, which no jump of a clock changes.</summary>
+    protected long WorldMs => World.Now.Ticks / TimeSpan.TicksPerMillisecond;
+
     /// <summary>False if a fault has ended the connection. No fault excuses a refusal that blames the client.</summary>
     protected async Task<bool> TryAsync(Func<AmqpChannel, Task> work)
     {

@@ -1,3 +1,4 @@
+using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Amqp;

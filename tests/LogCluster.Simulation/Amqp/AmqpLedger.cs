@@ -1,4 +1,5 @@
 using LogCluster.AmqpComparison.Wire;
+using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Amqp;
@@ -80,17 +81,4 @@ internal sealed class AmqpLedger(SimulatedWorld world, string queue)
     }
 
     private SimulationException Fail(string body, string violation) => world.Fail($"message {body} of {Queue} {violation}");
-}
-
-/// <summary>The conditions of a seed, which decide when an acknowledged message may return.</summary>
-internal enum AmqpWeather
-{
-    /// <summary>Only clocks and clients fail.</summary>
-    Calm,
-
-    /// <summary>All faults and moves happen, and every log is flushed.</summary>
-    Rough,
-
-    /// <summary>The same with the default settings, with which a loss of power may take acknowledgements.</summary>
-    Unflushed,
 }

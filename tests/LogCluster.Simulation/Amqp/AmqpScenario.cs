@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Runtime;
+using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;
@@ -11,7 +12,7 @@ namespace LogCluster.Simulation.Amqp;
 /// </summary>
 public static class AmqpScenario
 {
-    private const string ForeignTopic = "events";
+    private const string ForeignTopic = AmqpApplication.ForeignTopic;
 
     public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } =
         new Dictionary<string, AmqpRules>
@@ -42,33 +43,20 @@ public static class AmqpScenario
         var trims = seed % 3 == 0;
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
         var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work" };
-        var workload = MessageScenario.Create(
-            world,
-            new() { Amqp = mistake is null ? AmqpRules.Right : Mistakes[mistake] },
-            [ForeignTopic],
-            excluded: weather == AmqpWeather.Calm ? [.. Enum.GetValues<ClusterFault>().Except([ClusterFault.ClockJump])] : [],
-            ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),
-            ("amqp.keep.ms", trims ? "0" : "-1"),
-            ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
-        );
+        var rules = mistake is null ? AmqpRules.Right : Mistakes[mistake];
+        var workload = AmqpApplication.CreateCluster(world, rules, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, ordered, work, trims))
         );
         return new(seed, violation, world.TraceHash, world.EventCount, work.ConfirmedCount, work.DeliveryCount, world.TraceLines);
     }
 
-    private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims)
-        : AmqpActor(workload, "application")
+    private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims) : AmqpApplication(workload)
     {
-        /// <summary>The memory of the exchanges that always exist.</summary>
-        private long _standardBytes;
-
         private List<AmqpLedger> Ledgers => [ordered, work];
 
-        protected override async Task RunAsync()
+        protected override async Task WorkAsync()
         {
-            await RepeatAsync(channel => channel.Client.CloseAsync());
-            _standardBytes = Cluster.Ids.Max(id => Cluster[id].Budgets?.AmqpObjects.UsedBytes ?? 0);
             await RepeatAsync(DeclareAsync);
             var declarer = new AmqpDeclarer(Shared, work);
             Task[] publishing =
@@ -82,12 +70,7 @@ public static class AmqpScenario
                     (ledger, id) => new AmqpWorker(Shared, ledger, $"{ledger.Queue}{id}").Start()
                 ),
             ];
-            for (; !Shared.IsEnding; await Delay(Random.Next(3_000)))
-            {
-                if (work.Weather != AmqpWeather.Calm)
-                    await MoveAnyAsync();
-            }
-
+            await MoveAsync(work.Weather);
             await Task.WhenAll(publishing);
             foreach (var ledger in Ledgers)
             {
@@ -100,7 +83,6 @@ public static class AmqpScenario
             await Task.WhenAll(consuming);
             foreach (var queue in declarer.Leftovers.Concat([ordered.Queue, work.Queue]))
                 await RepeatAsync(channel => channel.CallAsync("queue.delete", queue));
-            await ExpectAsync(FindRemains);
         }
 
         private async Task DeclareAsync(AmqpChannel channel)
@@ -109,29 +91,6 @@ public static class AmqpScenario
             await channel.DeclareAsync(work.Queue, work.Topic == ForeignTopic ? new() { ["x-topic"] = ForeignTopic } : null);
             foreach (var ledger in Ledgers)
                 await channel.BindAsync(ledger.Queue, "amq.fanout");
-        }
-
-        private string? FindRemains()
-        {
-            var topics = Cluster.Truth.Newest.Topics.Keys.Where(name => name is not ['_', '_', ..]).ToList();
-            if (topics is not [ForeignTopic])
-                return $"the topics are [{string.Join(' ', topics)}] after the deletion of all queues";
-            var remains =
-                from id in Cluster.Ids
-                let budgets = Cluster[id].Budgets!
-                from budget in new[] { budgets.AmqpPublishes, budgets.AmqpTemporary, budgets.AmqpObjects, budgets.Queues }
-                where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
-                select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
-            return Cluster.FindProblem() ?? remains.FirstOrDefault();
-        }
-
-        private async Task ExpectAsync(Func<string?> findViolation)
-        {
-            for (var end = World.Now + TimeSpan.FromSeconds(40); findViolation() is { } violation; await Delay(250))
-            {
-                if (World.Now > end)
-                    throw World.Fail(violation);
-            }
         }
     }
 }

@@ -28,7 +28,7 @@ internal static class MessageScenario
         {
             Topics = [.. topics.Select(name => plan.Topics[0] with { Name = name, PartitionCount = random.Next(1, 3) })],
             Faults = [.. plan.Faults.Except(excluded)],
-            FaultCount = random.Next(2, 7),
+            FaultCount = plan.Faults.Except(excluded).Any() ? random.Next(2, 7) : 0,
             MoreSettings =
             [
                 ("share.coordinator.state.topic.num.partitions", "2"),

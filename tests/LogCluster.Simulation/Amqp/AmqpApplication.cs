@@ -1,0 +1,75 @@
+using LogCluster.Amqp.Runtime;
+using LogCluster.Simulation.Amqp.Fates;
+using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Simulation.Amqp;
+
+/// <summary>The main program of a scenario with AMQP. At the end it deletes all its queues, and nothing of them may be left.</summary>
+internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(workload, "application")
+{
+    /// <summary>The only topic that belongs to no queue.</summary>
+    public const string ForeignTopic = "events";
+
+    /// <summary>The memory of the exchanges that always exist.</summary>
+    private long _standardBytes;
+
+    /// <param name="trims">Queues delete their records as soon as those are done.</param>
+    public static ClusterWorkload CreateCluster(SimulatedWorld world, AmqpRules rules, AmqpWeather weather, bool trims, bool clocksJump)
+    {
+        var excluded = Enum.GetValues<ClusterFault>()
+            .Where(fault => fault == ClusterFault.ClockJump ? !clocksJump : weather == AmqpWeather.Calm);
+        return MessageScenario.Create(
+            world,
+            new() { Amqp = rules },
+            [ForeignTopic],
+            [.. excluded],
+            ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),
+            ("amqp.keep.ms", trims ? "0" : "-1"),
+            ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
+        );
+    }
+
+    protected sealed override async Task RunAsync()
+    {
+        await RepeatAsync(channel => channel.Client.CloseAsync());
+        _standardBytes = Cluster.Ids.Max(id => Cluster[id].Budgets?.AmqpObjects.UsedBytes ?? 0);
+        await WorkAsync();
+        await ExpectAsync(FindRemains);
+    }
+
+    protected abstract Task WorkAsync();
+
+    /// <summary>Moves partitions until the faults are over.</summary>
+    protected async Task MoveAsync(AmqpWeather weather)
+    {
+        for (; !Shared.IsEnding; await Delay(Random.Next(3_000)))
+        {
+            if (weather != AmqpWeather.Calm)
+                await MoveAnyAsync();
+        }
+    }
+
+    protected async Task ExpectAsync(Func<string?> findViolation)
+    {
+        for (var end = World.Now + Patience; findViolation() is { } violation; await Delay(250))
+        {
+            if (World.Now > end)
+                throw World.Fail(violation);
+        }
+    }
+
+    private string? FindRemains()
+    {
+        var topics = Cluster.Truth.Newest.Topics.Keys.Where(name => name is not ['_', '_', ..]).ToList();
+        if (topics is not [ForeignTopic])
+            return $"the topics are [{string.Join(' ', topics)}] after the deletion of all queues";
+        var remains =
+            from id in Cluster.Ids
+            let budgets = Cluster[id].Budgets!
+            from budget in new[] { budgets.AmqpPublishes, budgets.AmqpTemporary, budgets.AmqpObjects, budgets.Queues }
+            where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
+            select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
+        return Cluster.FindProblem() ?? remains.FirstOrDefault();
+    }
+}
