@@ -68,7 +68,7 @@ internal static class LoggedState
             var known = live.FindProducer(producer.ProducerId);
             var isActive = known is not null && nowMs - known.LastSeenMs < live.Config.ProducerIdExpirationMs;
             if (isActive || producer.TransactionFirstOffset is not null)
-                AddProducer(fields, producer, known, isCompacted: live.CompactedOffset is not null);
+                AddProducer(fields, producer, known, isCompacted: live.CompactedOffset is not null, nowMs);
         }
 
         AddBatches(fields, log, fromOffset);
@@ -97,21 +97,24 @@ internal static class LoggedState
     }
 
     /// <summary>A snapshot has only the last batch; the log finds the others when it needs them. Compaction removes markers.</summary>
-    private static void AddProducer(StateFields fields, ProducerState producer, ProducerState? live, bool isCompacted)
+    private static void AddProducer(StateFields fields, ProducerState producer, ProducerState? live, bool isCompacted, long nowMs)
     {
         var name = $"of producer {producer.ProducerId}";
         fields.Add($"epoch {name}", producer.Epoch).Add($"open transaction {name}", producer.TransactionFirstOffset);
         fields.Add($"last sequence {name}", producer.LastSequence).Add($"last offset {name}", producer.LastOffset);
-        if (!isCompacted)
-            fields.Add($"last timestamp {name}", (DiffersByArrival(producer, live) ? live! : producer).LastTimestampMs);
+        if (isCompacted)
+            return;
+        var isExcused =
+            live is not null
+            && DiffersByArrival((producer.LastTimestampMs, producer.LastSeenMs), (live.LastTimestampMs, live.LastSeenMs), nowMs);
+        fields.Add($"last timestamp {name}", (isExcused ? live! : producer).LastTimestampMs);
     }
 
     /// <summary>
-    /// A snapshot has the time of arrival for a batch that was old by then, as after a step of the clock. Either state may have come from
-    /// such a snapshot, and the other from the batch.
+    /// A snapshot has the time of arrival for a batch that was old by then, as after a step of the clock. So the loaded state may have the
+    /// time at which the live one saw the batch. Or the live state is from such a snapshot, and the loaded one has just read the batch.
     /// </summary>
-    private static bool DiffersByArrival(ProducerState producer, ProducerState? live) =>
-        producer.LastTimestampMs > 0
-        && live?.LastTimestampMs > 0
-        && Math.Abs(producer.LastTimestampMs - live.LastTimestampMs) > ProducerSnapshot.TimestampAgeMsMax;
+    public static bool DiffersByArrival((long TimestampMs, long SeenMs) loaded, (long TimestampMs, long SeenMs) live, long nowMs) =>
+        Math.Abs(loaded.TimestampMs - live.TimestampMs) > ProducerSnapshot.TimestampAgeMsMax
+        && (loaded.TimestampMs > live.TimestampMs ? loaded.TimestampMs == live.SeenMs : loaded.SeenMs == nowMs);
 }
