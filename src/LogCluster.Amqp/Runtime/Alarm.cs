@@ -20,7 +20,9 @@ internal sealed class Alarm(TimeProvider time, Action wake)
             return;
         Volatile.Write(ref _dueMs, monotonicMs);
         _timer ??= time.CreateTimer(Fire, null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(monotonicMs - time.MonotonicMs(), 1, SleepMsMax)), Timeout.InfiniteTimeSpan);
+        // A deadline of long.MinValue means at once, and its distance from now would overflow.
+        var nowMs = time.MonotonicMs();
+        _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(monotonicMs, nowMs + 1, nowMs + SleepMsMax) - nowMs), Timeout.InfiniteTimeSpan);
     }
 
     public void Stop()
