@@ -7,10 +7,17 @@ public sealed class AmqpTests(ITestOutputHelper output)
 {
     public static TheoryData<string> Mistakes => [.. AmqpScenario.Mistakes.Keys];
 
+    public static TheoryData<string> MistakesOfLimits => [.. LimitScenario.Mistakes.Keys];
+
     [Theory]
     [MemberData(nameof(Mistakes))]
     public void A_planted_mistake_is_caught(string name) =>
         MistakeHunt.Catch($"amqp/{name}", seed => AmqpScenario.Run(seed, name), output, seed => AmqpScenario.Run(seed));
+
+    [Theory]
+    [MemberData(nameof(MistakesOfLimits))]
+    public void A_planted_mistake_in_the_end_of_a_message_is_caught(string name) =>
+        MistakeHunt.Catch($"amqp-limits/{name}", seed => LimitScenario.Run(seed, name), output, seed => LimitScenario.Run(seed));
 
     [Fact]
     public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);

@@ -62,7 +62,9 @@ internal sealed class Lane(OwnerNotes.StoredLane state, Forwarder forwarder, For
 
     public Shipment? Resume()
     {
-        if (state.SentCount == 0 || Target is not { } target)
+        if (!Node.Rules.RepeatsDeadLetters)
+            RemoveFirst(state.SentCount);
+        if (state.SentCount == 0 || !Node.Rules.RepeatsDeadLettersIdempotently || Target is not { } target)
             return null;
         var messages = forwarder.Compose(state.Offsets[..state.SentCount]).Select(one => one.Message).OfType<AmqpMessage>().ToList();
         // If the log has lost one, the target would not recognise the rest.

@@ -81,8 +81,8 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
     public bool TryRemove(in StoredMessage stored, bool hasWaitingConsumer = false)
     {
         ForwardReason? reason =
-            queue.IsDelayQueue ? (IsEarly(stored) ? null : ForwardReason.Due)
-            : stored.ReturnCount > Terms.DeliveryLimit ? ForwardReason.DeliveryLimit
+            queue.IsDelayQueue ? (IsEarly(stored) && node.Rules.WaitsForDueTime ? null : ForwardReason.Due)
+            : stored.ReturnCount + (node.Rules.AllowsLastReturn ? 0 : 1) > Terms.DeliveryLimit ? ForwardReason.DeliveryLimit
             : ExpiryOf(stored) is { } expiryMs && expiryMs + (hasWaitingConsumer ? ArrivalMs : 0) <= node.Runtime.WallClockMs
                 ? ForwardReason.Expired
             : null;
@@ -133,6 +133,7 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
         if (Terms.Overflow != Overflow.DropHead || store.Measure() is not { } ready)
             return false;
         var (count, bytes) = Terms.RoomAt(ready);
+        count -= node.Rules.DropsOnlySurplus ? 0 : 1;
         if (count >= 0 && bytes >= 0)
             return false;
         var estimate = Math.Max(-count, bytes < 0 ? 1 + (ready.Count * (-bytes / (double)ready.Bytes)) : 0);
@@ -164,7 +165,9 @@ internal sealed class QueueLimits(AmqpQueue queue, IQueueStore store, Forwarder 
     {
         if (queue.IsDelayQueue)
             return stored.PublishedMs;
-        var ttlMs = Math.Min(stored.Message.Properties.TtlMs ?? long.MaxValue, Terms.MessageTtlMs ?? long.MaxValue);
+        var ownTtlMs = node.Rules.AppliesMessageTtl ? stored.Message.Properties.TtlMs : null;
+        var ttlMs = Math.Min(ownTtlMs ?? long.MaxValue, Terms.MessageTtlMs ?? long.MaxValue);
+        ttlMs /= node.Rules.WaitsForExpiry ? 1 : 2;
         return ttlMs > QueueArguments.DurationMsMax || stored.PublishedMs is < 0 or > long.MaxValue / 2 ? null : stored.PublishedMs + ttlMs;
     }
 }

@@ -33,14 +33,14 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, No
         return true;
     }
 
-    private static bool Shorten(List<Publication> batch, QueueRoom room)
+    private bool Shorten(List<Publication> batch, QueueRoom room)
     {
         var (count, bytes) = (room.Messages, room.BodyBytes);
         var isAdmitted = Fits(batch[0]);
         var length = 0;
         for (; length < batch.Count && Fits(batch[length]) == isAdmitted; length++)
         {
-            if (isAdmitted)
+            if (isAdmitted && node.Rules.CountsBatchAgainstLength)
                 (count, bytes) = (count - 1, bytes - batch[length].Message.Body.Length);
         }
 

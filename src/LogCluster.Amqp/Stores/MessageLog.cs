@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Publishing;
+using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
@@ -8,7 +9,7 @@ using LogCluster.Records;
 namespace LogCluster.Amqp.Stores;
 
 /// <summary>Reads the log of a durable queue as messages. Not thread-safe.</summary>
-internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
+internal sealed class MessageLog(AmqpQueue queue, SharePartition share, AmqpRules rules)
 {
     private const int RunRecordsMax = 256;
 
@@ -129,7 +130,7 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
                 if (next < wanted.Count && wanted[next].Offset == record.Offset)
                 {
                     var returnCount = wanted[next++].DeliveryCount;
-                    var isRedelivered = returnCount > 0 || record.Offset < share.InheritedEndOffset;
+                    var isRedelivered = returnCount > 0 || (record.Offset < share.InheritedEndOffset && rules.FlagsAfterFailOver);
                     var publishedMs = queue.IsDelayQueue ? MessageRecords.DueMsOf(record) : record.TimestampMs;
                     found.Add(new(record.Offset, isRedelivered, publishedMs, MessageRecords.ToMessage(record, queue.Name), returnCount));
                     bytesMax -= found[^1].Message.Bytes.Length;

@@ -115,5 +115,9 @@ internal sealed class PriorityStore(int priorityMax, AmqpQueue queue, ShareParti
     }
 
     private void ReadOn() =>
-        _order.SkipTo(Messages.Scan(_order.EndOffset, (in record) => _order.Add(record.Offset, MessageRecords.PriorityOf(record))));
+        _order.SkipTo(
+            Messages.Scan(_order.EndOffset, (in record) =>
+                _order.Add(record.Offset, Node.Rules.OrdersByPriority ? MessageRecords.PriorityOf(record) : 0)
+            )
+        );
 }

@@ -41,7 +41,7 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
 
     protected AmqpContext Node => node;
 
-    protected MessageLog Messages { get; } = new(queue, share);
+    protected MessageLog Messages { get; } = new(queue, share, node.Rules);
 
     protected Action Wake { get; private set; } = null!;
 

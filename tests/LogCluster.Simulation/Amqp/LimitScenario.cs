@@ -18,17 +18,25 @@ public static class LimitScenario
     private const string Watched = "watched";
     private const string Archive = "archive";
 
-    public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } = new Dictionary<string, AmqpRules>();
+    public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } =
+        new Dictionary<string, AmqpRules>
+        {
+            ["expires-early"] = new() { WaitsForExpiry = false },
+            ["ignores-the-ttl-of-a-message"] = new() { AppliesMessageTtl = false },
+            ["allows-one-return-less"] = new() { AllowsLastReturn = false },
+            ["drops-one-message-more"] = new() { DropsOnlySurplus = false },
+            ["admits-a-batch-beyond-the-limit"] = new() { CountsBatchAgainstLength = false },
+            ["ignores-priorities"] = new() { OrdersByPriority = false },
+            ["ends-a-delay-early"] = new() { WaitsForDueTime = false },
+            ["redelivers-without-the-flag"] = new() { FlagsAfterFailOver = false },
+            ["loses-dead-letters-at-a-fail-over"] = new() { RepeatsDeadLetters = false },
+            ["doubles-dead-letters-at-a-fail-over"] = new() { RepeatsDeadLettersIdempotently = false },
+        };
 
     /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed)
-        {
-            KeepTrace = keepTrace,
-            ChecksReloads = mistake is null,
-            Interleaves = false,
-        };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var weather = (seed % 5) switch
         {
             0 or 2 => AmqpWeather.Calm,
