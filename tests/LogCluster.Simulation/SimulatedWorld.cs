@@ -75,8 +75,11 @@ public sealed class SimulatedWorld
     /// </summary>
     public bool ChecksReloads { get; init; } = true;
 
-    /// <summary>False turns <see cref="Interleave"/> off. On one thread, a lock does not stop the code that overtakes.</summary>
-    public bool Interleaves { get; init; } = true;
+    /// <summary>
+    /// True while the running code holds a lock that forbids <see cref="Interleave"/>. On one thread, a lock does not stop the code that
+    /// overtakes.
+    /// </summary>
+    public Func<bool>? HoldsLock { get; set; }
 
     /// <summary>Called after an event, unless other code is in the middle of a change. It must leave the world as it is.</summary>
     public Action? Settled { get; set; }
@@ -157,8 +160,7 @@ public sealed class SimulatedWorld
     public void Interleave(SimulatedContext context)
     {
         if (
-            !Interleaves
-            || _interleaveDepth >= InterleaveDepthMax
+            _interleaveDepth >= InterleaveDepthMax
             || Random.Next(InterleaveOneIn) != 0
             || !context.IsAlive
             || context.PausedUntil > Now
@@ -166,6 +168,7 @@ public sealed class SimulatedWorld
             || next.Context != context
             || !next.IsPending
             || key.AtTicks > Now.Ticks
+            || HoldsLock?.Invoke() == true
         )
             return;
         _events.Dequeue();

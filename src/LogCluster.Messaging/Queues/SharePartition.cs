@@ -140,6 +140,9 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The records that the borrower is done with, but has only in its notes. They do not count as lag.</summary>
     public long DoneByBorrower { get; set; }
 
+    /// <summary>The simulator must not let other code overtake the calling thread.</summary>
+    internal bool IsLockHeld => _lock.IsHeldByCurrentThread;
+
     private bool HasNewNotes =>
         InFlight != _written.Notes?.InFlight || !BorrowerNotes.Span.SequenceEqual((_written.Notes?.OfBorrower ?? default).Span);
 

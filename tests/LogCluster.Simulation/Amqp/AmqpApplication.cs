@@ -19,7 +19,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     {
         var excluded = Enum.GetValues<ClusterFault>()
             .Where(fault => fault == ClusterFault.ClockJump ? !clocksJump : weather == AmqpWeather.Calm);
-        return MessageScenario.Create(
+        var workload = MessageScenario.Create(
             world,
             new() { Amqp = rules },
             [ForeignTopic],
@@ -28,6 +28,9 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             ("amqp.keep.ms", trims ? "0" : "-1"),
             ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
         );
+        // A queue reads the log under the lock of its share partition, whose loop would overtake it there.
+        world.HoldsLock = () => workload.Cluster.Ids.Any(id => workload.Cluster[id].HoldsLockOfQueue);
+        return workload;
     }
 
     protected sealed override async Task RunAsync()

@@ -27,13 +27,7 @@ public static class AmqpScenario
     /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
-        // An owner reads the log under the lock of its share partition, whose loop would overtake it there.
-        var world = new SimulatedWorld(seed)
-        {
-            KeepTrace = keepTrace,
-            ChecksReloads = mistake is null,
-            Interleaves = false,
-        };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var weather = (seed % 5) switch
         {
             0 => AmqpWeather.Calm,

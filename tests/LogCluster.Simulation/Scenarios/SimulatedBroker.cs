@@ -98,6 +98,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public NodeBudgets? Budgets => _node?.Budgets;
 
+    public bool HoldsLockOfQueue => _node?.Replicas?.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
+
     public bool IsActiveController => IsUp && _node!.IsActiveController;
 
     /// <summary>True if a disk fault since the last start excuses a node that fails or does not start.</summary>
