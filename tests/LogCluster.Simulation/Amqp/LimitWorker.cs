@@ -14,6 +14,7 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
     private const int PoisonEvery = 6;
 
     private readonly TaskCompletionSource _declared = new();
+    private readonly TaskCompletionSource _drained = new();
 
     /// <summary>The queue is in memory, and ends with the connection.</summary>
     private bool _isExclusive;
@@ -27,7 +28,10 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
 
     private string Queue => history.Queue.Name;
 
-    /// <summary>From now on it acknowledges everything. But a queue with a TTL that never had a consumer must empty itself first.</summary>
+    /// <summary>
+    /// From now on it acknowledges everything. But a queue with a TTL that never had a consumer must empty itself first. Completes when a
+    /// channel has got nothing.
+    /// </summary>
     public async Task DrainAsync()
     {
         if (_isAbsent && history is { Queue.TtlMs: not null, ClocksAgree: true })
@@ -41,6 +45,7 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
         }
 
         _isDraining = true;
+        await _drained.Task;
     }
 
     public void Stop() => _isStopped = true;
@@ -68,8 +73,10 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
                 await Delay(250);
             var channel = await control.Client.OpenAsync(confirms: false);
             var visit = history.Open(WorldMs);
-            var dies = !_isExclusive && Random.Next(6) == 0;
+            var dies = !_isExclusive && !_isDraining && Random.Next(6) == 0;
             await VisitAsync(channel, visit, dies);
+            if (_isDraining && history.Deliveries.LastOrDefault()?.Channel != visit)
+                _drained.TrySetResult();
             staysConnected = _isExclusive || (!dies && Random.Next(3) > 0);
         }
     }
@@ -80,11 +87,12 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
         World.Trace($"{Name}: {(polls ? "polls" : $"consumes with prefetch {prefetch}")}");
         // For each delivery that may come, the time at which the consumer made room for it.
         var room = new Queue<long>(Enumerable.Repeat(WorldMs, prefetch));
+        visit.IsInUse = true;
         try
         {
             if (!polls)
                 await channel.ConsumeAsync(Queue, prefetch);
-            for (var left = Random.Next(5, 50); left > 0 && room.Count > 0 && !_isStopped; left--)
+            for (var left = Random.Next(5, _isDraining ? 10 : 50); left > 0 && room.Count > 0 && !_isStopped; left--)
             {
                 var askedMs = polls ? WorldMs : room.Peek();
                 if (await (polls ? channel.GetAsync(Queue) : channel.NextAsync(TimeSpan.FromMilliseconds(300))) is not { } method)
@@ -105,6 +113,7 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
         }
         finally
         {
+            visit.IsInUse = false;
             while (channel.Pushes.TryDequeue(out var unread))
                 Note(unread, visit, room.TryDequeue(out var askedMs) ? askedMs : throw World.Fail($"{Name} got more than its prefetch"));
         }

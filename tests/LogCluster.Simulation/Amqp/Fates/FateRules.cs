@@ -106,7 +106,7 @@ internal sealed class FateRules(QueueHistory history)
     private int CountPossibleReturns(MessageHistory message, long byMs) =>
         message.Deliveries.Count
         + history.Channels.Count(channel =>
-            channel.ClosedMs is null && channel.OpenedMs <= byMs && !(IsCalm && EndOf(channel) < message.SentMs)
+            channel is { ClosedMs: null, IsInUse: false } && channel.OpenedMs <= byMs && !(IsCalm && EndOf(channel) < message.SentMs)
         );
 
     private long? EndOf(ChannelHistory channel) => history.Channels.Find(next => next.OpenedMs > channel.OpenedMs)?.OpenedMs;

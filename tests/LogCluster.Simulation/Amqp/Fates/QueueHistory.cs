@@ -131,6 +131,8 @@ internal sealed class ChannelHistory(long openedMs)
 
     /// <summary>When the node confirmed its close. Null if it broke, so that deliveries and settlements may have been lost.</summary>
     public long? ClosedMs { get; set; }
+
+    public bool IsInUse { get; set; }
 }
 
 /// <summary>A message that the consumer of its queue got.</summary>
