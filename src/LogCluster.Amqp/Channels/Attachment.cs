@@ -237,6 +237,12 @@ internal sealed class Attachment : ILinkReceiver
         update.Attachment = _id;
         update.Epoch = _epoch;
         update.Serial = ++_serial;
+        foreach (var settled in update.Settled)
+        {
+            if (settled is { Outcome: (sbyte)Settlement.Requeued, FirstSerial: 0 })
+                settled.FirstSerial = _serial;
+        }
+
         update.IsUrgent = _isLeaving;
         _session.Gateway.Links.Send(new(_owner), update);
     }

@@ -12,7 +12,7 @@ internal sealed class AttachedChannel(Uuid id, NodeId node)
 
     public int Epoch { get; set; }
 
-    /// <summary>The serial number of its last update.</summary>
+    /// <summary>All its updates up to this serial number are applied.</summary>
     public long Serial { get; set; }
 
     /// <summary>The offsets that it has got and has not settled.</summary>
@@ -22,6 +22,9 @@ internal sealed class AttachedChannel(Uuid id, NodeId node)
 
     /// <summary>The report that is being filled, and the size of its messages.</summary>
     public (QueueReport? Report, int Bytes) Open { get; set; }
+
+    /// <summary>False for a requeue that was applied before. Its message may be on the way to the channel again.</summary>
+    public bool IsNew(QueueUpdate.SettledMessage settled) => settled.FirstSerial == 0 || settled.FirstSerial > Serial;
 }
 
 /// <summary>A consumer, as the owner of a queue knows it. Credit and deliveries count from the start of its channel's epoch.</summary>

@@ -69,13 +69,15 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
 
         if (update.State is not null)
             _doubtEndsMs.Remove(channel);
-        channel.Serial = update.Serial;
         foreach (var settled in update.Settled)
         {
-            if (store.IsSame(settled.Offset, settled.LeaderEpoch))
+            if (channel.IsNew(settled) && store.IsSame(settled.Offset, settled.LeaderEpoch))
                 Settle(channel, settled.Offset, (Settlement)settled.Outcome);
         }
 
+        // After a break, an earlier update may be missing.
+        if (!_doubtEndsMs.ContainsKey(channel))
+            channel.Serial = update.Serial;
         if (update.Settled.Count > 0)
             Unstored.Add(channel);
         foreach (var credit in update.Credits)
@@ -211,7 +213,7 @@ internal sealed class QueueCore(AmqpQueue queue, IQueueStore store, QueueLimits 
         channel.Epoch = update.Epoch;
         channel.Open = default;
         var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
-        foreach (var offset in channel.Held.Except(held.Concat(update.Settled.Select(one => one.Offset))).ToList())
+        foreach (var offset in channel.Held.Except(held.Concat(update.Settled.Where(channel.IsNew).Select(one => one.Offset))).ToList())
             Settle(channel, offset, Settlement.Unseen);
         foreach (var offset in held.Where(offset => !_holders.ContainsKey(offset) && !forwarder.Has(offset)))
         {

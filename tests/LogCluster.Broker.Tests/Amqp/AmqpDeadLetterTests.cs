@@ -131,6 +131,30 @@ public sealed class AmqpDeadLetterTests : IDisposable
             );
         });
 
+    [Fact]
+    public void A_requeue_just_before_a_close_counts_as_one_return()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("work", new() { ["x-queue-type"] = "quorum", ["x-delivery-limit"] = -1 });
+            await channel.FillAsync("work", "job");
+            var seenCount = 0;
+            // With some of these gaps, the message is on its way to the channel again when that closes.
+            for (var round = 0; round < 30; round++)
+            {
+                var worker = await cluster.OpenAmqpAsync(1 + (round % 3));
+                await worker.ConsumeAsync("work", prefetch: 1);
+                worker.Reject(await worker.NextAsync(), requeue: true);
+                await Task.Delay(TimeSpan.FromMilliseconds(round % 2), cluster.ClientTime);
+                await worker.CloseAsync();
+                seenCount += 1 + worker.Pushes.Count;
+            }
+
+            Assert.Equal($"{{x-delivery-count=l:{seenCount}}}", (await channel.GetAsync("work"))!["headers"]);
+        });
+    }
+
     [Theory]
     [InlineData("drop-head", "cc dd", "aa bb")]
     [InlineData("reject-publish", "aa bb", "")]
