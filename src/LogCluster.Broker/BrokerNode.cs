@@ -230,6 +230,7 @@ public sealed class BrokerNode(
     {
         var reserved = CreateDisk();
         var runtime = _runtime = CreateRuntime(reserved);
+        new TieredLogs(runtime, settings, config).Refuse();
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         reserved.KeepReserve();
         // The default of a container image is for new directories only.

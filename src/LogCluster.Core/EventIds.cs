@@ -101,6 +101,7 @@ public static class EventIds
     public const int LeaderUnreachable = 4020;
     public const int LeaderReachable = 4021;
     public const int CopyLacksSpace = 4022;
+    public const int LeaderTiered = 4023;
     public const int TruncatedRecordsSaved = 4030;
 
     // 5000: groups

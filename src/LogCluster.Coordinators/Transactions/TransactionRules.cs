@@ -31,5 +31,7 @@ internal class TransactionRules
     /// <summary>The epoch of the markers, and of the next transaction: above that of every record of this one.</summary>
     public virtual short EpochAfter(short epoch) => (short)Math.Min(epoch + 1, short.MaxValue);
 
-    public virtual bool HasTimedOut(Transaction transaction, long openMs) => openMs > transaction.TimeoutMs;
+    /// <summary>Kafka gives the largest timeout to a two-phase commit (KIP-939), which only its outer coordinator may end.</summary>
+    public virtual bool HasTimedOut(Transaction transaction, long openMs) =>
+        transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
 }

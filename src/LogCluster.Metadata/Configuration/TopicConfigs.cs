@@ -85,6 +85,21 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
         return new TopicConfigs(node, good.ToImmutable()).Contradiction();
     }
 
+    /// <summary>Whether brokers of Kafka move old segments of a topic with these settings to tiered storage (KIP-405).</summary>
+    public static bool IsTiered(IReadOnlyDictionary<string, string> overrides) => IsOn(overrides, "remote.storage.enable");
+
+    /// <summary>
+    /// Refuses, with one sentence, a change that would make brokers of Kafka drop the remote records of a topic unasked (KIP-950).
+    /// </summary>
+    public static string? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> overrides) =>
+        IsTiered(old) && !IsTiered(overrides) && !IsOn(overrides, "remote.log.delete.on.disable")
+            ? "Without remote.storage.enable the topic loses its records in tiered storage. "
+                + "If you want that, also set remote.log.delete.on.disable=true."
+            : null;
+
+    private static bool IsOn(IReadOnlyDictionary<string, string> overrides, string key) =>
+        bool.TryParse(overrides.GetValueOrDefault(key), out var isOn) && isOn;
+
     private string? Contradiction()
     {
         if (MinCompactionLagMs > MaxCompactionLagMs)

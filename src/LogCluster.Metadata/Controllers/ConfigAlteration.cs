@@ -140,6 +140,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return new Fault(ErrorCode.InvalidTopicException, badName);
         if (TopicConfigs.Validate(node, values.Select(pair => KeyValuePair.Create(pair.Key, (string?)pair.Value))) is { } badValue)
             return new Fault(ErrorCode.InvalidConfig, badValue);
+        if (TopicConfigs.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values) is { } loss)
+            return new Fault(ErrorCode.InvalidConfig, loss);
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
             : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)

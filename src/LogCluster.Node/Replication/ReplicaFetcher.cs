@@ -325,6 +325,9 @@ internal sealed partial class ReplicaFetcher(
     {
         if (answer.ErrorCode == ErrorCode.OffsetOutOfRange)
             return answer.ErrorCode;
+        // Only a leader of Kafka responds so, and no retry helps: the operator has to learn of it.
+        if (answer.ErrorCode == ErrorCode.OffsetMovedToTieredStorage)
+            return Report(followed, new FollowOutcome(answer.ErrorCode));
         if (answer.ErrorCode != ErrorCode.None)
         {
             // The leader is changing, or does not know the partition yet. A later fetch may succeed.
@@ -378,6 +381,8 @@ internal sealed partial class ReplicaFetcher(
         followed.FailureLoggedAt = time.GetTimestamp();
         if (error == ErrorCode.CorruptMessage)
             LogLeaderDamaged(followed.Partition.TopicPartition, followed.Partition.Log.LogEndOffset, source.Source);
+        else if (error == ErrorCode.OffsetMovedToTieredStorage)
+            LogLeaderTiered(source.Source, followed.Partition.TopicPartition, followed.Partition.Log.LogEndOffset);
         else
             LogAppendFailed(followed.Partition.TopicPartition, source.Source, error);
     }
@@ -491,6 +496,14 @@ internal sealed partial class ReplicaFetcher(
             + "so this replica cannot copy it and stays out of the ISR. Run \"logctl log verify\" on the data of that node"
     )]
     private partial void LogLeaderDamaged(TopicPartition partition, long offset, NodeId leader);
+
+    [LoggerMessage(
+        EventId = EventIds.LeaderTiered,
+        Level = LogLevel.Error,
+        Message = "Leader {Leader} has moved {Partition} at offset {Offset} to tiered storage, which LogCluster cannot read. "
+            + "This replica stays out of the ISR: move it to a broker of Kafka"
+    )]
+    private partial void LogLeaderTiered(NodeId leader, TopicPartition partition, long offset);
 }
 
 /// <summary>A partition that a fetcher follows under one leader epoch. Belongs to the fetcher.</summary>

@@ -46,8 +46,7 @@ public sealed class LogDirectory : IDisposable
     /// </summary>
     public static LogDirectory Open(IDisk disk, string path, LogDirectoryOptions options, ILogDirectoryObserver? observer = null)
     {
-        var processLock = disk.TryLock(System.IO.Path.Combine(path, LockFile))
-            ?? throw new IOException($"{path} is locked: another process uses it", LockedCode);
+        var processLock = TakeLock(disk, path);
         LogDirectory? directory = null;
         try
         {
@@ -62,6 +61,11 @@ public sealed class LogDirectory : IDisposable
             throw;
         }
     }
+
+    /// <summary>Keeps other processes out of a directory until it is disposed. Throws IOException when one uses it.</summary>
+    public static IDisposable TakeLock(IDisk disk, string path) =>
+        disk.TryLock(System.IO.Path.Combine(path, LockFile))
+        ?? throw new IOException($"{path} is locked: another process uses it", LockedCode);
 
     public string Path { get; }
 

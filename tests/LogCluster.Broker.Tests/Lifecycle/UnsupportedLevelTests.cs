@@ -1,12 +1,8 @@
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Quorum;
 using LogCluster.Protocol.MetadataRecords;
-using LogCluster.Records;
 using LogCluster.Simulation;
-using LogCluster.Storage;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
@@ -83,15 +79,6 @@ public sealed class UnsupportedLevelTests
         return cluster;
     }
 
-    private static void Append(SimulatedNode machine, (string Feature, short Level) level)
-    {
-        var partition = new TopicPartition("__cluster_metadata", 0);
-        using var log = PartitionLog.Open(machine.Disk, Directory, partition, LogConfig.Default, new LogOpenOptions());
-        using var batch = new RecordBatchBuilder();
-        var record = new FeatureLevelRecord { Name = level.Feature, FeatureLevel = level.Level };
-        batch.Append(Batches.FirstTimestampMs, default, MetadataRecordCodec.Write(record));
-        Assert.True(
-            log.AppendAsLeader(batch.Build(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, Batches.FirstTimestampMs).Succeeded
-        );
-    }
+    private static void Append(SimulatedNode machine, (string Feature, short Level) level) =>
+        MetadataLogs.Append(machine, new FeatureLevelRecord { Name = level.Feature, FeatureLevel = level.Level });
 }

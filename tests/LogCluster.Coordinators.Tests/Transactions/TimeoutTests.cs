@@ -31,6 +31,10 @@ public sealed class TimeoutTests
         return producer;
     }
 
+    [Fact]
+    public void A_two_phase_commit_that_kafka_has_begun_never_times_out() =>
+        Assert.False(TransactionRules.Right.HasTimedOut(new Transaction(Id) { TimeoutMs = int.MaxValue }, openMs: long.MaxValue));
+
     [Theory]
     [InlineData((short)2)]
     [InlineData((short)0)]

@@ -1,0 +1,117 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Quorum;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Replication.Snapshots;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.Broker;
+
+/// <summary>
+/// A step of the start, before any log of a partition is opened. It refuses logs whose first segments Kafka has moved to tiered storage
+/// (KIP-405). Opening one would serve only its end, and would remove the leader epochs by which Kafka finds the rest.
+/// </summary>
+internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, NodeConfig config)
+{
+    private const string SystemKey = "remote.log.storage.system.enable";
+
+    /// <summary>Kafka creates it in its first log directory when tiered storage is on, and never deletes it.</summary>
+    private const string IndexCache = "remote-log-index-cache";
+
+    private const int NamedLogsMax = 5;
+
+    private readonly IDisk _disk = runtime.Disk;
+
+    /// <summary>Throws <see cref="InvalidDataException"/> with the logs and the way out if there is such a log.</summary>
+    public void Refuse()
+    {
+        var isEnabled = bool.Parse(config.Text(SystemKey)!);
+        if (!isEnabled && !settings.LogDirectories.Any(path => _disk.DirectoryExists(Path.Combine(path, IndexCache))))
+            return;
+        var logs = settings.LogDirectories.SelectMany(FindIncomplete).ToList();
+        if (logs.Count == 0)
+            return;
+        // A crash during retention leaves the same traces in an ordinary log, so the metadata decides.
+        var image = ReadMetadata();
+        logs.RemoveAll(log => image is null ? !isEnabled : !TopicConfigs.IsTiered(image.ConfigsOf(ConfigResource.Topic(log.Topic))));
+        if (logs.Count == 0)
+            return;
+        var others = logs.Count > NamedLogsMax ? $" and {logs.Count - NamedLogsMax} more" : "";
+        throw new InvalidDataException(
+            $"Kafka has moved older records of {string.Join(", ", logs.Take(NamedLogsMax))}{others} to tiered storage, "
+                + "which LogCluster cannot read. No log of a topic was changed. Start Kafka on this node again. Then move the replicas "
+                + "of topics with remote.storage.enable to brokers that stay on Kafka; \"logctl migrate check\" names these topics."
+        );
+    }
+
+    private List<TopicPartition> FindIncomplete(string path)
+    {
+        var found = new List<TopicPartition>();
+        try
+        {
+            var starts = OffsetCheckpoint.Read(_disk, Path.Combine(path, OffsetCheckpoint.LogStartFile));
+            foreach (var name in _disk.ListDirectories(path))
+            {
+                if (
+                    PartitionDirectoryName.TryParse(name, out var parsed)
+                    && parsed is { Kind: PartitionDirectoryKind.Log, Partition.Topic: not LogDirectory.MetadataTopic }
+                    && StartsBeforeItsSegments(Path.Combine(path, name), starts.GetValueOrDefault(parsed.Partition, long.MaxValue))
+                )
+                    found.Add(parsed.Partition);
+            }
+        }
+        catch (IOException)
+        {
+            // The directory is new, or opening it reports the fault.
+        }
+
+        return found;
+    }
+
+    /// <summary>The checkpoint may lack a young log after a crash, so the first leader epoch counts too.</summary>
+    private bool StartsBeforeItsSegments(string directory, long checkpointedStart)
+    {
+        try
+        {
+            var start = LeaderEpochCheckpoint.Read(_disk, directory) is [var oldest, ..]
+                ? Math.Min(oldest.StartOffset, checkpointedStart)
+                : checkpointedStart;
+            var firstSegment = _disk
+                .ListFiles(directory)
+                .Min(name => SegmentFile.TryParse(name, SegmentFile.Log, out var offset) ? offset : (long?)null);
+            return start < firstSegment;
+        }
+        catch (IOException)
+        {
+            // Such a log does not open either, and must not hide the others.
+            return false;
+        }
+    }
+
+    /// <summary>Null if this node has no metadata that it can read.</summary>
+    private MetadataImage? ReadMetadata()
+    {
+        if (!LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
+            return null;
+        using var processLock = LogDirectory.TakeLock(_disk, settings.DataDirectory);
+        var partition = new TopicPartition(LogDirectory.MetadataTopic, 0);
+        var directory = Path.Combine(settings.DataDirectory, partition.ToString());
+        try
+        {
+            // Opened as the only copy, so that damage is left to the regular recovery, which reports it.
+            var options = new LogOpenOptions { IsOnlyCopy = true, WallClockMs = runtime.WallClockMs };
+            using var log = PartitionLog.Open(_disk, directory, partition, LogConfig.Default, options);
+            return StoppedMetadata.Read(log, SnapshotStore.Open(_disk, directory, new QuorumRecords()));
+        }
+        catch (InvalidDataException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,24 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Records;
+using LogCluster.Simulation;
+using LogCluster.Storage;
+
+namespace LogCluster.Broker.Tests.Support;
+
+/// <summary>Writes metadata as another program would have done.</summary>
+internal static class MetadataLogs
+{
+    /// <summary>Appends to the metadata log of a stopped node whose directory is <c>/data</c>.</summary>
+    public static void Append(SimulatedNode machine, IMetadataRecord record)
+    {
+        var partition = new TopicPartition("__cluster_metadata", 0);
+        using var log = PartitionLog.Open(machine.Disk, $"/data/{partition}", partition, LogConfig.Default, new LogOpenOptions());
+        using var batch = new RecordBatchBuilder();
+        batch.Append(Batches.FirstTimestampMs, default, MetadataRecordCodec.Write(record));
+        Assert.True(
+            log.AppendAsLeader(batch.Build(), log.LeaderEpochs.Latest, AppendOrigin.Coordinator, Batches.FirstTimestampMs).Succeeded
+        );
+    }
+}
