@@ -46,6 +46,9 @@ public static class QueueHeaders
 
     /// <summary>The time to live of a record in a queue. Its readers compare bytes.</summary>
     public static ReadOnlySpan<byte> TtlMs => "x-ttl-ms"u8;
+
+    /// <summary>True for the headers that tell an exchange when a message is due.</summary>
+    public static bool IsTiming(string name) => name is DelayMs or DeliverAt or DelayLevel or Cron;
 }
 
 /// <summary>One delivery of an exchange, as EXCHANGE:PARTITION:OFFSET:TARGET.</summary>

@@ -37,7 +37,7 @@ internal sealed class ArrivedLetters
         Append(Encoding.UTF8.GetBytes(address));
         Append(record.Key);
         Append(record.Value);
-        foreach (var (name, value) in headers.Where(header => header.Key != QueueHeaders.RedriveOf))
+        foreach (var (name, value) in headers.Where(header => DeadLetter.IsRedriven(header.Key)))
         {
             Append(Encoding.UTF8.GetBytes(name));
             Append(value);

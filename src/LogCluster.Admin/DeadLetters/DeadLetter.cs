@@ -33,6 +33,9 @@ public sealed record DeadLetter(
     /// <summary>Key, value and headers were read from the origin.</summary>
     public bool IsRestored { get; init; }
 
+    /// <summary>Whether a redrive sends this one of the <see cref="OwnHeaders"/>. The record has already waited for its delay.</summary>
+    internal static bool IsRedriven(string header) => header != QueueHeaders.RedriveOf && !QueueHeaders.IsTiming(header);
+
     public static DeadLetter Of(ConsumedRecord record)
     {
         if (record.Header(QueueHeaders.DeadKeyless) is not null)

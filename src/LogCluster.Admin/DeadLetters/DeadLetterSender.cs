@@ -79,7 +79,7 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
     private void Append(PartitionProducer producer, DeadLetter letter)
     {
         var headers = letter
-            .OwnHeaders.Where(header => header.Key != QueueHeaders.RedriveOf)
+            .OwnHeaders.Where(header => DeadLetter.IsRedriven(header.Key))
             .Select(header => RecordHeader.Of(header.Key, header.Value));
         producer.Append(
             cluster.Time.WallClockMs(),

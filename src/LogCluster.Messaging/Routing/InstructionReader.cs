@@ -157,19 +157,13 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         message.DueMs = After(appendedMs, message.IsRelayed() ? 0 : settings.DelayMs);
         var action = ActionOf(message);
         // The delay of such a record was meant for its first exchange, or its first way through this one.
-        if (
-            message.IsRelayed()
-            || (message.Headers is [.., var last] && (last.Name == QueueHeaders.RedriveOf || HopOf(last)?.Target == exchange))
-        )
+        if (message.IsRelayed() || (message.Headers is [.., var last] && HopOf(last)?.Target == exchange))
             return action;
-        if (
-            message.Headers.FindLast(header =>
-                header.Name is QueueHeaders.DelayMs or QueueHeaders.DeliverAt or QueueHeaders.DelayLevel
-                || (header.Name == QueueHeaders.Cron && !IsForwarded(message))
-            ) is
-            { } timing
-        )
-            ReadTiming(message, timing.Name, ExchangeMessages.TextOf(timing.Value) ?? "", appendedMs);
+        var timing = message.Headers.FindLastIndex(header =>
+            QueueHeaders.IsTiming(header.Name) && (header.Name != QueueHeaders.Cron || !IsForwarded(message))
+        );
+        if (timing >= 0)
+            ReadTiming(message, timing, appendedMs);
         return action == ExchangeAction.Send && message.Cron is not null ? ExchangeAction.Replace : action;
     }
 
@@ -223,20 +217,46 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         };
     }
 
-    private static void ReadTiming(ExchangeMessage message, string name, string text, long appendedMs)
+    /// <param name="last">The index of the last header that sets a time.</param>
+    private static void ReadTiming(ExchangeMessage message, int last, long appendedMs)
     {
-        var isNumber = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number <= TimeMsMax;
-        message.Cron = name == QueueHeaders.Cron ? text : null;
-        message.DueMs = name switch
+        var (name, text) = (message.Headers[last].Name, ExchangeMessages.TextOf(message.Headers[last].Value) ?? "");
+        if (name == QueueHeaders.Cron)
         {
-            QueueHeaders.DelayMs => isNumber ? After(appendedMs, number) : throw Invalid(name, text, "a number of milliseconds"),
-            QueueHeaders.DelayLevel => isNumber && number is >= 1 and <= 18
-                ? After(appendedMs, LevelSeconds[number - 1] * 1_000L)
-                : throw Invalid(name, text, "a level from 1 to 18"),
-            QueueHeaders.Cron => NextOccurrenceMs(text, appendedMs) ?? throw Invalid(name, text, "a cron expression with a next time"),
-            _ => isNumber
-                ? number
-                : TimeOf(text) ?? throw Invalid(name, text, "milliseconds since 1970, or a time such as 2030-01-31T12:00:00Z"),
+            message.Cron = text;
+            message.DueMs = NextOccurrenceMs(text, appendedMs) ?? throw Invalid(name, text, "a cron expression with a next time");
+            return;
+        }
+
+        var expected = name switch
+        {
+            QueueHeaders.DelayMs => "a number of milliseconds",
+            QueueHeaders.DelayLevel => "a level from 1 to 18",
+            _ => "milliseconds since 1970, or a time such as 2030-01-31T12:00:00Z",
+        };
+        message.DueMs = DueMsOf(message.Headers[last], appendedMs) ?? throw Invalid(name, text, expected);
+        // The header was copied from an earlier way of the message. A retry may have set its own delay before it, and must not be early.
+        if (message.Headers.FindIndex(last, EndsEarlierWay) >= 0)
+            message.DueMs = Math.Max(message.DueMs, message.Headers.Take(last).Max(header => DueMsOf(header, appendedMs)) ?? 0);
+    }
+
+    private static bool EndsEarlierWay(ExchangeMessage.Header header) =>
+        header.Name is QueueHeaders.Origin or QueueHeaders.RedriveOf
+        || header.Name.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal);
+
+    /// <summary>Null for a header that sets no delay, or an invalid one.</summary>
+    private static long? DueMsOf(ExchangeMessage.Header header, long appendedMs)
+    {
+        if (!QueueHeaders.IsTiming(header.Name))
+            return null;
+        var text = ExchangeMessages.TextOf(header.Value) ?? "";
+        var isNumber = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number <= TimeMsMax;
+        return header.Name switch
+        {
+            QueueHeaders.DelayMs when isNumber => After(appendedMs, number),
+            QueueHeaders.DelayLevel when isNumber && number is >= 1 and <= 18 => After(appendedMs, LevelSeconds[number - 1] * 1_000L),
+            QueueHeaders.DeliverAt => isNumber ? number : TimeOf(text),
+            _ => null,
         };
     }
 

@@ -35,6 +35,10 @@ public sealed class ExchangeTests : IDisposable
     [InlineData("x-delay-level=4", 30)]
     [InlineData("x-delay-ms=1 x-deliver-at=MS", 20)]
     [InlineData("x-deliver-at=ISO", 20)]
+    [InlineData("x-delay-ms=20000 x-redrive-of=rest:0:0", 20)]
+    [InlineData("x-delay-ms=20000 x-delay-ms=1 x-exchange-origin=x:0:0:a", 20)]
+    [InlineData("x-delay-level=4 x-deliver-at=1 __dlq.errors.topic=a", 30)]
+    [InlineData("x-delay-ms=20000 x-exchange-origin=x:0:0:a x-delay-ms=1500", 1.5)]
     public void A_message_arrives_at_its_time(string headers, double seconds)
     {
         Create(("exchange.delay.ms", "7000"));

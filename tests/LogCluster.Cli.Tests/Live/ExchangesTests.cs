@@ -34,7 +34,7 @@ public sealed class ExchangesTests(LiveBroker live) : IClassFixture<LiveBroker>
         await Logctl.LinesAsync(
             $"exchanges create events --type topic --bind {topic}:order.# --config exchange.deduplication.window.ms=600000"
         );
-        await Logctl.LinesAsync("produce events --key refund.eu --header x-message-id=1", "refund");
+        await Logctl.LinesAsync("produce events --key refund.eu --header x-message-id=1 --header x-delay-ms=1", "refund");
         await Logctl.UntilAsync("unroutable", "exchanges pending events", "state");
         Assert.Contains("match no binding", (await Logctl.RunAsync("health")).Output, StringComparison.Ordinal);
         await Logctl.LinesAsync($"config alter topic/events --set exchange.deadletter.topic={dead}");
@@ -44,6 +44,12 @@ public sealed class ExchangesTests(LiveBroker live) : IClassFixture<LiveBroker>
         (await Logctl.RunAsync($"exchanges unbind events {topic}:order.#")).Failed(1, $"It has: {topic}:refund.*");
         await Logctl.LinesAsync($"deadletters redrive {dead} --execute");
         Assert.Equal(["refund"], await Logctl.LinesAsync($"consume {topic} --follow --count 1"));
+        // The exchange would have waited for the old delay again.
+        Assert.DoesNotContain(
+            "x-delay-ms",
+            (await Logctl.RunAsync($"consume {topic} -o jsonl")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
