@@ -32,6 +32,13 @@ public sealed class QuorumTests(ITestOutputHelper output)
     public void A_planted_mistake_in_a_quorum_is_caught(string name) =>
         MistakeHunt.Catch($"quorum/{name}", seed => QuorumScenario.Run(seed, name), output);
 
+    /// <summary>It takes four elections in a certain order, so it is the first to escape when the faults become tamer.</summary>
+    [Fact]
+    public void A_commit_of_an_older_epoch_by_count_is_caught_within_200_seeds() =>
+        Assert.Contains(Enumerable.Range(1, 200), seed =>
+            QuorumScenario.Run(seed, "commits-an-older-epoch-by-count").Violation is not null
+        );
+
     /// <summary>
     /// Seeds that once failed: late responses to an earlier start, snapshots across a change of roles, removed voters, and a truncation of
     /// records that others have committed in a newer epoch.

@@ -183,13 +183,20 @@ internal sealed class QuorumMachine
             case RaftOutput.LeadershipChanged changed:
                 _world.Trace($"{Key} is {node.RoleName} in epoch {changed.Epoch}, led by {changed.Leader}");
                 if (changed.IsLeader)
+                {
                     _world.Checker.OnLeader(Key, changed.Epoch, Disk);
+                    _world.Storm?.OnElected(this);
+                }
                 else
+                {
                     ReleaseHeld();
+                }
+
                 break;
             case RaftOutput.HighWatermarkAdvanced advanced:
                 _world.Checker.OnHighWatermark(Key, node.Epoch, Disk, _highWatermark, advanced.Offset);
                 _highWatermark = advanced.Offset;
+                _world.Storm?.OnCommitted(this);
                 break;
             case RaftOutput.Send send:
                 SendOut(send.Message);

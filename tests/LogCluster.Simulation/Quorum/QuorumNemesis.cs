@@ -16,7 +16,7 @@ internal sealed class QuorumNemesis(QuorumWorld world)
 
     private QuorumMachine Any => world.Machines[Random.Next(world.Machines.Count)];
 
-    private QuorumMachine? Leader =>
+    public QuorumMachine? Leader =>
         world.Machines.Where(machine => machine.Node is { IsLeader: true }).MaxBy(machine => machine.Node!.Epoch);
 
     public void Act()
@@ -114,10 +114,14 @@ internal sealed class QuorumNemesis(QuorumWorld world)
     /// <summary>The leader reaches only one other machine, so its appends get half-way.</summary>
     private void CutOffLeader()
     {
-        if (Leader is not { } leader)
-            return;
+        if (Leader is { } leader)
+            CutOff(leader, Any);
+    }
+
+    /// <summary>Ends all other cuts. If <paramref name="kept"/> is the leader itself, it reaches nobody.</summary>
+    public void CutOff(QuorumMachine leader, QuorumMachine kept)
+    {
         world.UnblockAll();
-        var kept = Any;
         world.Trace($"{leader.Id} reaches {kept.Id} alone");
         foreach (var other in world.Machines.Where(other => other != kept && other != leader))
         {
@@ -242,6 +246,7 @@ internal sealed class QuorumNemesis(QuorumWorld world)
     public void RepairAll()
     {
         world.Trace("repaired");
+        world.Storm = null;
         world.UnblockAll();
         (world.NetworkFaults, world.CrashesPer100000) = ((0, 0, 0), 0);
         foreach (var machine in world.Machines)

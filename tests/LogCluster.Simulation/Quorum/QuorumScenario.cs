@@ -24,7 +24,7 @@ public static class QuorumScenario
         string? violation = null;
         try
         {
-            Run(world);
+            Run(world, hasStorm: seed % 8 == 5);
         }
         catch (Exception e) when (e is SimulationException or InvariantViolationException)
         {
@@ -42,15 +42,19 @@ public static class QuorumScenario
         );
     }
 
-    private static void Run(QuorumWorld world)
+    private static void Run(QuorumWorld world, bool hasStorm)
     {
         var nemesis = new QuorumNemesis(world);
         Begin(world);
         world.RunUntil(world.Random.Next(5_000));
         var everyMsMax = ActEveryMsMax[world.Random.Next(ActEveryMsMax.Length)];
+        world.Storm = hasStorm ? new ElectionStorm(world, nemesis) : null;
         for (var act = 0; act < ActsMax && world.EventCount < EventsMax; act++)
         {
-            nemesis.Act();
+            if (world.Storm is { } storm)
+                storm.Act();
+            else
+                nemesis.Act();
             nemesis.RemoveLostVoter();
             world.RunUntil(world.NowMs + world.Random.Next(everyMsMax));
         }

@@ -53,6 +53,9 @@ internal sealed class QuorumWorld
     /// <summary>The number of crashes in 100,000 outputs.</summary>
     public int CrashesPer100000 { get; set; }
 
+    /// <summary>Learns of elections and commits as they happen; null in most seeds, and after the repair.</summary>
+    public ElectionStorm? Storm { get; set; }
+
     public void Trace(string line)
     {
         if (_keepTrace)
