@@ -60,6 +60,9 @@ public static class Advice
         return sentences.Count == 0 ? null : string.Join(' ', sentences);
     }
 
+    internal static string Unserved(string groups) =>
+        $"{groups} cannot be described, because the cluster does not serve such groups yet (see logctl cluster finalize)";
+
     private static string Offline(OfflineKind kind, IEnumerable<string> names)
     {
         var named = Excerpt.OfNames([.. names.Order(StringComparer.Ordinal)]);
@@ -68,6 +71,7 @@ public static class Advice
             OfflineKind.Groups => $"the groups in {named} are offline",
             OfflineKind.Transactions => $"the transactions in {named} are offline",
             OfflineKind.Queue => $"a part of the state of share group {named} is offline",
+            OfflineKind.UnservedGroup => Unserved(named),
             _ => $"the notes on redrives of {named} are offline, so all its dead letters count as open",
         };
     }

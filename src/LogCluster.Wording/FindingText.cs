@@ -80,6 +80,7 @@ public static class FindingText
             Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with members"
                 + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
             Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
+            Finding.GroupsUnserved f => Advice.Unserved(Excerpt.OfNames([.. f.Groups])),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
                 + (
                     f.Missing.Count > 0

@@ -23,7 +23,7 @@ public sealed record ClusterGaps(
 /// <summary>A group without a coordinator. Its offsets come from a replica, which may lack the last commits.</summary>
 public sealed record GroupReadFromReplica(string Group, NodeId Replica, NoCoordinatorException Cause);
 
-/// <summary>Something that a partition of an internal topic stores, while that partition has no leader.</summary>
+/// <summary>Something that a partition of an internal topic stores, while no leader of that partition serves it.</summary>
 public sealed record OfflineState(OfflineKind Kind, string Name);
 
 /// <summary>The kind of an <see cref="OfflineState"/>, which gives its name a meaning.</summary>
@@ -40,6 +40,9 @@ public enum OfflineKind
 
     /// <summary>Which dead letters of the named topic were sent back.</summary>
     Redrives,
+
+    /// <summary>The named group, whose coordinator runs but does not serve its type.</summary>
+    UnservedGroup,
 }
 
 /// <summary>Collects the gaps that the calls of one client meet, until a report or the caller takes them. Thread-safe.</summary>

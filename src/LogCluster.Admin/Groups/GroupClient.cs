@@ -25,26 +25,46 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     /// <summary>
     /// Describes these groups in their order, or all groups if none is named, with one request to each coordinator. For a group without a
     /// coordinator it returns what a replica knows, and notes the gap. Throws <see cref="AdminException"/> when a group does not exist.
+    /// Unless exactly one is named, it omits groups of a type that their coordinator does not serve, and notes the gap.
     /// </summary>
     public async Task<List<GroupDescription>> DescribeManyAsync(IReadOnlyList<string> names, CancellationToken cancellation)
     {
+        if (names is [var only])
+            return [await DescribeOrCopyAsync(only, cancellation)];
         if (names.Count == 0)
             names = [.. (await ListAsync()).Select(group => group.Group)];
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
-        var groups = new List<GroupDescription>();
+        var groups = new List<GroupDescription?>();
         foreach (var name in names)
-            groups.Add(found.GetValueOrDefault(name) ?? await DescribeOrCopyAsync(name, cancellation));
-        return groups;
+            groups.Add(found.GetValueOrDefault(name) ?? await IfServedAsync(name, DescribeOrCopyAsync(name, cancellation)!));
+        return [.. groups.OfType<GroupDescription>()];
     }
 
-    /// <summary>Describes those of these groups that exist. Throws for a group without a coordinator.</summary>
+    /// <summary>
+    /// Describes those of these groups that exist. It omits groups of a type that their coordinator does not serve, and notes the gap.
+    /// Throws for a group without a coordinator.
+    /// </summary>
     public async Task<List<GroupDescription>> FindManyAsync(IReadOnlyList<string> names)
     {
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
         var groups = new List<GroupDescription?>();
         foreach (var name in names)
-            groups.Add(found.GetValueOrDefault(name) ?? await FindAsync(name));
+            groups.Add(found.GetValueOrDefault(name) ?? await IfServedAsync(name, FindAsync(name)));
         return [.. groups.OfType<GroupDescription>()];
+    }
+
+    /// <summary>One type of group that cannot be read must not hide the others.</summary>
+    private async Task<GroupDescription?> IfServedAsync(string group, Task<GroupDescription?> description)
+    {
+        try
+        {
+            return await description;
+        }
+        catch (AdminException e) when (e.Error == ErrorCode.UnsupportedVersion)
+        {
+            cluster.Gaps.AddOffline(new(OfflineKind.UnservedGroup, group));
+            return null;
+        }
     }
 
     /// <summary>

@@ -59,7 +59,7 @@ internal static class ModernGroups
                         )
                     );
             default:
-                return names.ConvertAll(name => (ErrorCode.GroupIdNotFound, Of(name, "", "", default, [])));
+                return names.ConvertAll(name => (ErrorCode.UnsupportedVersion, Of(name, "", "", default, [])));
         }
 
         GroupDescription Of(string id, string state, string? assignor, (int Group, int Target) epochs, IEnumerable<MemberInfo> members) =>

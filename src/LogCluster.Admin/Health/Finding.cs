@@ -12,7 +12,15 @@ public abstract record Finding
 
     /// <summary>Whether the finding concerns an application, a risk or the past, and so leaves the cluster healthy.</summary>
     public bool IsWarning =>
-        this is GroupUnwell or TopologyNotReady or SingleReplicas or LogsTruncated or RightLost or Ownerless or CronsOwnerless;
+        this
+            is GroupUnwell
+                or GroupsUnserved
+                or TopologyNotReady
+                or SingleReplicas
+                or LogsTruncated
+                or RightLost
+                or Ownerless
+                or CronsOwnerless;
 
     public sealed record NoService : Finding;
 
@@ -108,6 +116,9 @@ public abstract record Finding
     public sealed record GroupsCounted(int Count, int Active, int Behind) : Finding;
 
     public sealed record GroupUnwell(DiagnosedGroup Group) : Finding;
+
+    /// <summary>AMQP makes share groups also while share.version is 0, and then no coordinator describes them.</summary>
+    public sealed record GroupsUnserved(IReadOnlyList<string> Groups) : Finding;
 
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 

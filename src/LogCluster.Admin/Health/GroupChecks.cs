@@ -14,7 +14,13 @@ internal static class GroupChecks
         var active = groups.Where(group => group.State is not ("Empty" or "Dead")).ToList();
 
         var problems = await PartitionChecks.UncheckedAsync(admin, CoordinatorKind.Group);
-        var described = await admin.Groups.FindManyAsync([.. groups.Select(group => group.Group)]);
+        var (described, gaps) = await admin.Cluster.WithGapsAsync(() =>
+            admin.Groups.FindManyAsync([.. groups.Select(group => group.Group)])
+        );
+        var isUnserved = gaps.OfflineStates.ToLookup(state => state.Kind == OfflineKind.UnservedGroup);
+        admin.Cluster.Gaps.Add(gaps with { OfflineStates = [.. isUnserved[false]] });
+        if (isUnserved[true].Any())
+            problems.Add(new Finding.GroupsUnserved([.. isUnserved[true].Select(state => state.Name).Order(StringComparer.Ordinal)]));
         var queues = described.FindAll(group => group.IsQueue);
         problems.AddRange(await OwnerChecks.RunAsync(admin, queues.Select(queue => ResourceName.Group(queue.Group))));
         foreach (var queue in queues)
