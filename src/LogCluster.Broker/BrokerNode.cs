@@ -64,6 +64,9 @@ public sealed class BrokerNode(
 
     private ILogger Log => _logging.Of(LogArea.Node);
 
+    /// <summary>The version that the node states. A published program has a more exact one than its libraries.</summary>
+    public string Version { get; init; } = typeof(BrokerNode).Assembly.GetName().Version!.ToString(3);
+
     /// <summary>HTTP requests may need it before the start.</summary>
     private Authorizer Authorizer =>
         _authorizer
@@ -325,7 +328,10 @@ public sealed class BrokerNode(
             failures,
             new BackgroundLoops(failures, time),
             Authentication
-        );
+        )
+        {
+            Version = Version,
+        };
     }
 
     private BrokerIdentity Identify(NodeSettings settings, NodeStorage storage) =>

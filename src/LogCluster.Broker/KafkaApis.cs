@@ -74,12 +74,13 @@ internal sealed class KafkaApis(
         );
         return
         [
-            new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController),
+            new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController, runtime.Version),
             new DescribeClusterHandler(
                 _metadata,
                 quorum.Raft,
                 _advertised,
                 services.Traffic,
+                new ControllerPrograms(quorum, runtime),
                 replicas.Amqp.ReadAsync,
                 clusterId,
                 isController

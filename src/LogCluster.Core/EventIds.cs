@@ -123,6 +123,7 @@ public static class EventIds
     public const int AmqpTopicMissing = 5032;
     public const int AmqpMessagesRefused = 5033;
     public const int AmqpForwardingWaits = 5039;
+    public const int AmqpPeerRunsKafka = 5047;
 
     // 6000: network
     public const int ConnectionClosed = 6001;

@@ -6,6 +6,13 @@ public static class SupportedFeatures
     public const short OldestMetadataVersion = 7;
     public const short NewestMetadataVersion = 33;
 
+    /// <summary>The names of the levels of metadata.version, from the oldest on. Each begins with its release of Kafka.</summary>
+    public static IReadOnlyList<string> MetadataVersionNames { get; } =
+        (
+            "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 3.8-IV0 "
+            + "3.9-IV0 4.0-IV0 4.0-IV1 4.0-IV2 4.0-IV3 4.1-IV0 4.1-IV1 4.2-IV0 4.2-IV1 4.3-IV0 4.4-IV0 4.4-IV1 4.4-IV2"
+        ).Split(' ');
+
     /// <summary>The features with their ranges of levels, in the order of their names.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> All { get; } =
     [

@@ -43,6 +43,7 @@ internal static class NodeHost
                 http?.Metrics
             )
             {
+                Version = ServerVersion.Text,
                 Limits = SystemLimits.Claim(),
             };
             using var readiness = Container.ServeReadiness(() => node.ReasonsNotReady, log.Loggers);

@@ -52,7 +52,7 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         (await Logctl.RunAsync($"topics create {topic} --partitions 3")).Succeeded();
         (await Logctl.RunAsync($"produce {topic} --codec zstd --key-separator :", "a:1\nb:2\nc:3\n")).Succeeded();
         Assert.Equal(["1", "2", "3"], (await Logctl.RunAsync($"consume {topic}")).Succeeded().Lines.Order(StringComparer.Ordinal));
-        Assert.Single((await Logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects);
+        Assert.Equal(["Kafka"], await Logctl.ColumnsAsync("cluster describe", "program"));
         (await Logctl.RunAsync($"topics delete {topic} --execute")).Succeeded();
     }
 

@@ -37,6 +37,40 @@ public sealed class NodeClient(Cluster cluster)
         ];
     }
 
+    /// <summary>
+    /// Finds out which program each node runs, and omits the nodes that do not respond. A broker of LogCluster asks the
+    /// <paramref name="controllers"/>, so they are unknown while all brokers run Kafka, and without DESCRIBE on the cluster.
+    /// </summary>
+    public async Task<Dictionary<int, NodeSoftware>> FindProgramsAsync(IEnumerable<BrokerState> brokers, List<int> controllers)
+    {
+        var programs = new Dictionary<int, NodeSoftware>();
+        foreach (var broker in brokers.Where(broker => broker is { Responds: true, IsFenced: false }))
+        {
+            try
+            {
+                var connection = await cluster.ConnectAsync(broker.Info.Id);
+                using var versions = await connection.SendAsync(NodeSoftware.NewRequest());
+                if (NodeSoftware.Of(versions.Body) is not { } program)
+                    continue;
+                programs[broker.Info.Id.Value] = program;
+                if (program.IsKafka || controllers.Count == 0)
+                    continue;
+                using var described = await connection.SendAsync(new DescribeClusterRequest { ProgramsOf = controllers });
+                foreach (var controller in described.Body.Programs)
+                    programs[controller.NodeId] = new(controller.IsKafka, controller.Version);
+                // Each further broker would wait for a dead controller again.
+                if (described.Body.Programs.Count > 0)
+                    controllers = [];
+            }
+            catch (Exception e) when (e is IOException or AdminException)
+            {
+                // The broker has stopped in the meantime, as it does during a roll.
+            }
+        }
+
+        return programs;
+    }
+
     /// <summary>Removes a stopped node from the brokers and the voters. False if the cluster does not know the node.</summary>
     public async Task<bool> ForgetAsync(int node)
     {

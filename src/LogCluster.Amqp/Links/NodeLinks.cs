@@ -51,6 +51,9 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         && node.Image.Brokers.ContainsKey(new(frame.Sender))
         && PeerOf(new(frame.Sender)).Receive(frame);
 
+    /// <inheritdoc cref="PeerLink.RunsKafka"/>
+    public bool RunsKafka(NodeId broker) => broker != node.Self && PeerOf(broker).RunsKafka;
+
     /// <summary>Ends the calls that wait.</summary>
     public void Stop() => EndCalls(_ => true);
 

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
 using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Links;
@@ -10,7 +11,8 @@ namespace LogCluster.Amqp.Links;
 /// <summary>
 /// The two streams of frames between this node and another. One frame at a time is under way, in a tagged field of a request between
 /// brokers, and takes all messages that have gathered. The sender repeats a frame for a while, and the receiver drops a repeated one.
-/// After that the sender drops all that waits and begins a new stream, from which the receiver learns of the break. Thread-safe.
+/// After that the sender drops all that waits and begins a new stream, from which the receiver learns of the break. A node of
+/// Kafka would log an error for each frame, so it gets none: its stream breaks at once. Thread-safe.
 /// </summary>
 internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router, AmqpContext node)
 {
@@ -34,8 +36,17 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// <summary>The stream of the peer, with the sequence of its next frame; null until it has sent one.</summary>
     private ((long BrokerEpoch, int Generation) Stream, long Sequence)? _expected;
 
+    /// <summary>The newest registration of the peer at which it was found to run Kafka, and the same for LogCluster; -1 for none.</summary>
+    private long _kafkaEpoch = -1;
+    private long _logClusterEpoch = -1;
+
+    /// <summary>False until a message for the peer has made this node ask.</summary>
+    public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
+
+    private long? PeerEpoch => node.Image.Brokers.GetValueOrDefault(peer)?.Epoch;
+
     /// <summary>A peer that has sent something may wait for a lost message, so even an empty frame must tell it of the break.</summary>
-    private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer);
+    private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
 
     public void Send(LinkFrame.Entry entry)
     {
@@ -126,6 +137,8 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         {
             try
             {
+                if (!await RunsLogClusterAsync())
+                    return false;
                 using var response = await router.SendAsync(peer, request, version: 1);
                 return response.Body.TookAmqpFrame;
             }
@@ -135,6 +148,25 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
             }
         }
 
+        return false;
+    }
+
+    /// <summary>Asks the peer once for each of its registrations. Throws <see cref="IOException"/> if it does not say.</summary>
+    private async ValueTask<bool> RunsLogClusterAsync()
+    {
+        var epoch = PeerEpoch ?? throw new IOException($"Broker {peer} is not registered.");
+        if (epoch == _logClusterEpoch || epoch == _kafkaEpoch)
+            return epoch == _logClusterEpoch;
+        using var response = await router.SendAsync(peer, NodeSoftware.NewRequest(), NodeSoftware.RequestVersion);
+        var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not say which program it runs.");
+        if (!program.IsKafka)
+        {
+            _logClusterEpoch = epoch;
+            return true;
+        }
+
+        Volatile.Write(ref _kafkaEpoch, epoch);
+        node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer);
         return false;
     }
 

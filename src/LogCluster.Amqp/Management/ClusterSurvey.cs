@@ -44,12 +44,12 @@ internal readonly struct ClusterSurvey(Gateway gateway)
     public async Task<bool> AllHaveMetadataAsync(long offset) =>
         (await AskAsync(new())).TrueForAll(result => result?.MetadataOffset >= offset);
 
-    private Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
+    /// <summary>Null stands for a broker that has not responded. A broker of Kafka has no part in AMQP, so it does not count.</summary>
+    private async Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
     {
-        var links = gateway.Links;
-        return gateway
-            .Node.Image.Brokers.Keys.Where(gateway.Node.IsLive)
-            .Select(broker => links.CallAsync<SurveyResult>(broker, survey))
-            .InOrderAsync();
+        var (node, links) = (gateway.Node, gateway.Links);
+        var brokers = node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
+        var results = await brokers.Select(broker => links.CallAsync<SurveyResult>(broker, survey)).InOrderAsync();
+        return [.. results.Where((_, index) => !links.RunsKafka(brokers[index]))];
     }
 }

@@ -52,4 +52,12 @@ public static partial class AmqpEvents
         Message = "Dead letters or delayed messages wait in {Resource}: {Reason}"
     )]
     public static partial void LogAmqpForwardingWaits(this ILogger logger, string resource, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpPeerRunsKafka,
+        Level = LogLevel.Warning,
+        Message = "Broker {Broker} runs Kafka, so AMQP clients wait for each queue that it leads, "
+            + "and for everything if it leads __amqp_topology"
+    )]
+    public static partial void LogAmqpPeerRunsKafka(this ILogger logger, NodeId broker);
 }

@@ -14,8 +14,15 @@ namespace LogCluster.KafkaApi.Cluster;
 /// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
 /// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
 /// </summary>
-public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, NodeId self, string clusterId, bool isController)
-    : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
+/// <param name="version">Of this program.</param>
+public sealed class ApiVersionsHandler(
+    MetadataCache metadata,
+    RaftDriver raft,
+    NodeId self,
+    string clusterId,
+    bool isController,
+    string version
+) : ApiHandler<ApiVersionsRequest, ApiVersionsResponse>
 {
     protected override Admission Authorize(ApiVersionsRequest request, RequestContext context) => Allowed;
 
@@ -38,6 +45,7 @@ public sealed class ApiVersionsHandler(MetadataCache metadata, RaftDriver raft, 
                         .All.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
                         .Select(Describe),
                 ],
+                LogClusterVersion = request.WantsProgram ? version : "",
                 FinalizedFeaturesEpoch = image.NextOffset - 1,
                 FinalizedFeatures =
                 [

@@ -18,6 +18,7 @@ public sealed class DescribeClusterHandler(
     RaftDriver raft,
     AdvertisedListeners advertised,
     TrafficHistory traffic,
+    ControllerPrograms programs,
     Func<Caller, string, Task<(int Status, ReadOnlyMemory<byte> Json)>> readAmqp,
     string clusterId,
     bool isController
@@ -45,6 +46,8 @@ public sealed class DescribeClusterHandler(
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
         if (request.TrafficSinceMs >= 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
             response.Traffic = VersionPrefix.Encode(traffic.Since(request.TrafficSinceMs));
+        if (request.ProgramsOf.Count > 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
+            response.Programs = await programs.AskAsync(request.ProgramsOf);
         if (isController)
             AddControllers(response, context);
         else

@@ -26,18 +26,13 @@ public static class MetadataVersions
     public const short ControllerRemoval = 33;
     public const short Newest = SupportedFeatures.NewestMetadataVersion;
 
-    private static readonly string[] Names = (
-        "3.3-IV3 3.4-IV0 3.5-IV0 3.5-IV1 3.5-IV2 3.6-IV0 3.6-IV1 3.6-IV2 3.7-IV0 3.7-IV1 3.7-IV2 3.7-IV3 3.7-IV4 3.8-IV0 "
-        + "3.9-IV0 4.0-IV0 4.0-IV1 4.0-IV2 4.0-IV3 4.1-IV0 4.1-IV1 4.2-IV0 4.2-IV1 4.3-IV0 4.4-IV0 4.4-IV1 4.4-IV2"
-    ).Split(' ');
-
-    public static string NameOf(short level) => Names[level - Oldest];
+    public static string NameOf(short level) => SupportedFeatures.MetadataVersionNames[level - Oldest];
 
     /// <summary>The level of a name such as 4.3, 4.3.1 or 4.3-IV0; null for an unknown one.</summary>
     public static short? Find(string release)
     {
         var wanted = string.Join('.', release.Split('.').Take(2));
-        var index = Array.FindLastIndex(Names, name => name == wanted || name.Split('-')[0] == wanted);
+        var index = SupportedFeatures.MetadataVersionNames.ToList().FindLastIndex(name => name == wanted || name.Split('-')[0] == wanted);
         return index < 0 ? null : (short)(Oldest + index);
     }
 

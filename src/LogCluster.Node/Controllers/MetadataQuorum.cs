@@ -5,6 +5,7 @@ using LogCluster.Core.Wire;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Quorum;
@@ -123,6 +124,9 @@ public sealed partial class MetadataQuorum : IDisposable
     public RaftDriver Raft { get; }
 
     public RaftEndpoint Endpoint { get; }
+
+    /// <inheritdoc cref="QuorumPeers.AddressOf(NodeId)"/>
+    public PeerAddress? AddressOf(NodeId controller) => _peers.AddressOf(controller);
 
     /// <summary>The offset up to which the rest of this node has applied the metadata.</summary>
     public OffsetMonitor Applied => _metadataLoader.Applied;

@@ -21,6 +21,9 @@ public sealed record NodeRuntime(
     NodeAuthentication Authentication
 )
 {
+    /// <summary>The version of the program, which other nodes and tools may ask for.</summary>
+    public required string Version { get; init; }
+
     /// <summary>Opens connections to the listener between brokers.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
 

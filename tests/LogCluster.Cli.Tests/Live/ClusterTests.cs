@@ -13,6 +13,8 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
         var broker = (await Logctl.RunAsync("cluster describe -o jsonl")).Succeeded().Objects.Single();
         Assert.Equal(1, broker.GetProperty("broker").GetInt32());
         Assert.Equal(live.Broker.Port, broker.GetProperty("port").GetInt32());
+        Assert.Equal("LogCluster", broker.GetProperty("program").GetString());
+        Assert.Matches(@"^\d+\.\d+\.\d+", broker.GetProperty("version").GetString());
         Assert.True(broker.GetProperty("leads").GetInt32() >= 3, topic);
         Assert.Contains(
             "metadata.version",

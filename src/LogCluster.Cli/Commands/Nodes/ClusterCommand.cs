@@ -70,6 +70,9 @@ internal static class ClusterDescribeCommand
         var metadata = await context.Cluster.DescribeAsync(null);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToList();
         var quorum = await context.Cluster.TryDescribeQuorumAsync();
+        var controllers = quorum?.Partition.CurrentVoters.FindAll(voter => brokers.All(broker => broker.Info.Id.Value != voter.ReplicaId))
+            ?? [];
+        var programs = await context.Admin.Nodes.FindProgramsAsync(brokers, controllers.ConvertAll(voter => voter.ReplicaId));
         using var rows = context.Rows(
             "clusterId",
             "broker",
@@ -82,7 +85,9 @@ internal static class ClusterDescribeCommand
             "responds",
             "lastFetchSeconds|last fetch",
             "leads",
-            "replicas"
+            "replicas",
+            "program",
+            "version"
         );
         foreach (var (broker, isFenced, responds) in brokers)
         {
@@ -104,16 +109,13 @@ internal static class ClusterDescribeCommand
                 Shown.BadIf(!responds, responds),
                 LastFetch(quorum, id),
                 partitions.Count(partition => partition.Leader == broker.Id),
-                partitions.Count(partition => partition.Replicas.Contains(id))
+                partitions.Count(partition => partition.Replicas.Contains(id)),
+                programs.GetValueOrDefault(id)?.Name,
+                programs.GetValueOrDefault(id)?.Version
             );
         }
 
-        foreach (
-            var (voter, _) in quorum?.Replicas.Where(replica =>
-                replica.IsVoter && brokers.All(broker => broker.Info.Id.Value != replica.Replica.ReplicaId)
-            )
-                ?? []
-        )
+        foreach (var voter in controllers)
         {
             var listener = quorum!.ListenersOf(voter.ReplicaId) is [var first, ..] ? first : null;
             rows.Write(
@@ -128,7 +130,9 @@ internal static class ClusterDescribeCommand
                 null,
                 LastFetch(quorum, voter.ReplicaId),
                 0,
-                0
+                0,
+                programs.GetValueOrDefault(voter.ReplicaId)?.Name,
+                programs.GetValueOrDefault(voter.ReplicaId)?.Version
             );
         }
     }

@@ -1,0 +1,43 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Networking;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+
+namespace LogCluster.Node.Controllers;
+
+/// <summary>Asks controllers which program they run, for a client: they need have no address that it can reach. Thread-safe.</summary>
+public sealed class ControllerPrograms(MetadataQuorum quorum, NodeRuntime runtime)
+{
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>Omits the controllers that do not respond in time, and the nodes that are not voters.</summary>
+    public async Task<List<DescribeClusterResponse.ControllerProgram>> AskAsync(IReadOnlyCollection<int> nodes)
+    {
+        var voters = quorum.Raft.Voters.Keys.Select(voter => voter.Id).Where(id => nodes.Contains(id.Value));
+        return [.. (await voters.Select(AskAsync).InOrderAsync()).OfType<DescribeClusterResponse.ControllerProgram>()];
+    }
+
+    private async Task<DescribeClusterResponse.ControllerProgram?> AskAsync(NodeId voter)
+    {
+        if (quorum.AddressOf(voter) is not { } address)
+            return null;
+        try
+        {
+            using var client = new PeerClient(runtime.ToControllers, $"admin-{quorum.Raft.Self.Id}", runtime.Time);
+            using var response = await client.SendAsync(address, NodeSoftware.NewRequest(), NodeSoftware.RequestVersion, Timeout);
+            return NodeSoftware.Of(response.Body) is { } program
+                ? new()
+                {
+                    NodeId = voter.Value,
+                    IsKafka = program.IsKafka,
+                    Version = program.Version,
+                }
+                : null;
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+using LogCluster.Core;
+using LogCluster.Rules;
+
+namespace LogCluster.Protocol;
+
+/// <summary>The program that a node runs, as its response to ApiVersions shows. Immutable.</summary>
+/// <param name="Version">Of Kafka only the first two numbers, and null for a release that is newer than this program knows.</param>
+public sealed record NodeSoftware(bool IsKafka, string? Version)
+{
+    /// <summary>The first version of ApiVersions that lists all features. Kafka has it from 3.9 on.</summary>
+    public const short RequestVersion = 4;
+
+    /// <summary>
+    /// Release 0.9.0 does not state its version. It lists these features in the order of their names, and Kafka 4.4, which has the same
+    /// ones, does not.
+    /// </summary>
+    private static readonly (string Name, short Max)[] FeaturesOfFirstRelease =
+    [
+        ("eligible.leader.replicas.version", 1),
+        ("group.version", 1),
+        ("kraft.version", 1),
+        ("metadata.version", 33),
+        ("share.version", 2),
+        ("streams.version", 1),
+        ("transaction.version", 2),
+    ];
+
+    public string Name => IsKafka ? "Kafka" : "LogCluster";
+
+    /// <summary>A request that every node of either program serves without a right and without a line in its log.</summary>
+    public static ApiVersionsRequest NewRequest() =>
+        new()
+        {
+            ClientSoftwareName = "logcluster",
+            ClientSoftwareVersion = "0",
+            WantsProgram = true,
+        };
+
+    /// <summary>Reads the response to <see cref="NewRequest"/>. Null if it has an error.</summary>
+    public static NodeSoftware? Of(ApiVersionsResponse response)
+    {
+        if (response.ErrorCode != ErrorCode.None)
+            return null;
+        if (response.LogClusterVersion.Length > 0)
+            return new(IsKafka: false, response.LogClusterVersion);
+        if (response.SupportedFeatures.Select(feature => (feature.Name, feature.MaxVersion)).SequenceEqual(FeaturesOfFirstRelease))
+            return new(IsKafka: false, "0.9.0");
+        var newest = response.SupportedFeatures.Find(feature => feature.Name == "metadata.version")?.MaxVersion ?? 0;
+        var release = SupportedFeatures.MetadataVersionNames.ElementAtOrDefault(newest - SupportedFeatures.OldestMetadataVersion);
+        return new(IsKafka: true, release?.Split('-')[0]);
+    }
+}
