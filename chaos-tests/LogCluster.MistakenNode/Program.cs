@@ -4,12 +4,14 @@ using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.MistakenNode;
 using LogCluster.Networking.Tcp;
+using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging.Abstractions;
 
 // Runs a real node with a mistake, to show that the chaos tests notice it. usage: LogCluster.MistakenNode [--set KEY=VALUE]...
-// CHAOS_MISTAKE names the mistake: one of the simulator's for clusters, one for AMQP below, or skips-the-flush.
+// CHAOS_MISTAKE names the mistake: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
+// skips-the-flush.
 var mistake = Environment.GetEnvironmentVariable("CHAOS_MISTAKE");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
 if (
@@ -30,7 +32,7 @@ var amqp = mistake switch
     "repeats-a-write-as-a-new-one" => new AmqpRules { RetriesIdempotently = false },
     "drops-the-messages-of-a-lost-node" => new AmqpRules { RequeuesForLostNodes = false },
     "forgets-settlements-at-a-fail-over" => new AmqpRules { RepeatsSettlements = false },
-    _ => null,
+    _ => LimitScenario.Mistakes.GetValueOrDefault(mistake ?? ""),
 };
 var skipsFlush = mistake == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();

@@ -22,6 +22,7 @@ internal static class Checker
         ("broken queue", DeliveryRules.OfQueue),
         ("broken exchange", DeliveryRules.OfExchange),
         ("broken AMQP queue", AmqpQueueRules.Violations),
+        ("wrong end of an AMQP message", AmqpLimitRules.Violations),
         ("unavailability", Availability.Violations),
         ("non-convergence", ConvergenceRules.Violations),
         ("node ended", ConvergenceRules.EndedNodes),

@@ -4,15 +4,15 @@ using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
 using RabbitMQ.Client;
 using RabbitMQ.Client.Events;
-using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Chaos.Clients;
 
 /// <summary>
 /// Durable queues, each with a publisher and a consumer of RabbitMQ.Client. They begin on every pair of nodes, and move to the next node
 /// when a connection ends. A consumer rejects some messages, and holds some until its connection ends.
+/// <see cref="LimitClients"/> run beside them.
 /// </summary>
-internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
+internal sealed class RabbitClients(HistoryWriter history, RabbitConnections connections) : ITrialClients
 {
     private const int QueueCount = Cluster.Size * Cluster.Size;
     private const int PaceMs = 30;
@@ -26,13 +26,13 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
 
     /// <summary>True for a message that is settled, and false for one that is only confirmed.</summary>
     private readonly ConcurrentDictionary<(string Queue, int Number), bool> _isSettled = new();
-    private int _lastConnection;
+    private readonly LimitClients _limits = new(history, connections);
     private volatile bool _isStopping;
-    private volatile bool _isDisposed;
 
     public static async Task<ITrialClients> StartAsync(HistoryWriter history)
     {
-        var clients = new RabbitClients(history);
+        var clients = new RabbitClients(history, new(history));
+        await clients._limits.StartAsync();
         foreach (var index in Enumerable.Range(0, QueueCount))
         {
             clients._publishers.Add(clients.PublishAsync($"queue-{index}", index));
@@ -49,6 +49,7 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
     public async Task StopAsync()
     {
         _isStopping = true;
+        await _limits.StopAsync();
         await Wait.UntilAsync(() => _publishers.TrueForAll(task => task.IsCompleted), goal: "a confirm of each queue after the faults");
         await Wait.IsReachedAsync(() => Task.FromResult(_isSettled.All(one => one.Value)), Wait.Patience);
         history.Add(new ClientsStopped(HistoryWriter.NowMs));
@@ -56,8 +57,8 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
 
     public async ValueTask DisposeAsync()
     {
-        _isDisposed = true;
-        await Task.WhenAll([.. _publishers, .. _consumers]);
+        connections.Stop();
+        await Task.WhenAll([.. _publishers, .. _consumers, _limits.Ended]);
     }
 
     private Task PublishAsync(string queue, int firstNode)
@@ -67,7 +68,7 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
         {
             for (var isLast = false; !isLast; await RealTime.PassAsync(PaceMs))
             {
-                isLast = _isStopping || _isDisposed;
+                isLast = _isStopping || connections.IsStopped;
                 var (numbers, startMs) = (Enumerable.Range(next, BatchMessages).ToList(), HistoryWriter.NowMs);
                 next += BatchMessages;
                 await Task.WhenAll(
@@ -99,7 +100,7 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
         await channel.BasicQosAsync(0, 2 * MessagesPerConnection / HeldEvery, global: false);
         await channel.BasicConsumeAsync(queue, autoAck: false, consumer);
         var holds = !_isStopping;
-        for (var count = 0; count < MessagesPerConnection && channel.IsOpen && !_isDisposed && !(holds && _isStopping); )
+        for (var count = 0; count < MessagesPerConnection && channel.IsOpen && !connections.IsStopped && !(holds && _isStopping); )
         {
             if (!arrivals.Reader.TryRead(out var got))
             {
@@ -121,41 +122,12 @@ internal sealed class RabbitClients(HistoryWriter history) : ITrialClients
         return false;
     }
 
-    /// <summary>Runs some work on one connection after the other, until it returns true.</summary>
-    private async Task RepeatAsync(string queue, int firstNode, Func<Visit, Task<bool>> work)
-    {
-        for (var (node, isDone) = (firstNode, false); !isDone && !_isDisposed; node++)
+    private Task RepeatAsync(string queue, int firstNode, Func<Visit, Task<bool>> work) =>
+        connections.RepeatAsync(firstNode, async (connection, channel) =>
         {
-            var id = Interlocked.Increment(ref _lastConnection);
-            var factory = new ConnectionFactory
-            {
-                HostName = Network.AddressOf((node % Cluster.Size) + 1),
-                Port = Node.AmqpPort,
-                AutomaticRecoveryEnabled = false,
-                ContinuationTimeout = Wait.LongPatience,
-            };
-            try
-            {
-                await using var connection = await factory.CreateConnectionAsync();
-                var channel = await connection.CreateChannelAsync(
-                    new(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: true)
-                );
-                await channel.QueueDeclareAsync(queue, durable: true, exclusive: false, autoDelete: false);
-                isDone = await work(new(queue, id, channel));
-                await channel.CloseAsync();
-                // The client also ends a close quietly when its connection breaks, so only a later response proves its confirmation.
-                await connection.CreateChannelAsync();
-                history.Add(new AmqpDisconnected(id, Reason: null));
-            }
-            catch (Exception e)
-            {
-                // The type of the exception depends on the moment at which the connection breaks.
-                if (e is not BrokerUnreachableException)
-                    history.Add(new AmqpDisconnected(id, e.GetType().Name));
-                await RealTime.PassAsync(5 * PaceMs);
-            }
-        }
-    }
+            await channel.QueueDeclareAsync(queue, durable: true, exclusive: false, autoDelete: false);
+            return await work(new(queue, connection, channel));
+        });
 
     private sealed record Visit(string Queue, int Connection, IChannel Channel);
 }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Fates = LogCluster.Simulation.Amqp.Fates;
 
 namespace LogCluster.Chaos.Histories;
 
@@ -23,6 +24,10 @@ namespace LogCluster.Chaos.Histories;
 [JsonDerivedType(typeof(AmqpConfirmed), "confirmed")]
 [JsonDerivedType(typeof(AmqpReceived), "received")]
 [JsonDerivedType(typeof(AmqpDisconnected), "disconnected")]
+[JsonDerivedType(typeof(AmqpDeclared), "declared")]
+[JsonDerivedType(typeof(AmqpPublished), "published")]
+[JsonDerivedType(typeof(AmqpConsumed), "consumed")]
+[JsonDerivedType(typeof(AmqpForwarded), "forwarded")]
 [JsonDerivedType(typeof(FaultInjected), "fault")]
 [JsonDerivedType(typeof(ReplicasInSync), "inSync")]
 [JsonDerivedType(typeof(ClientEnded), "clientEnded")]
@@ -128,6 +133,29 @@ internal sealed record AmqpReceived(string Queue, int Connection, int First, int
 
 /// <param name="Reason">Null if the node confirmed the client's close.</param>
 internal sealed record AmqpDisconnected(int Connection, string? Reason) : HistoryEvent;
+
+/// <summary>An AMQP queue with limits, or a delayed exchange. This event and the next make a <see cref="Fates.QueueHistory"/>.</summary>
+internal sealed record AmqpDeclared(Fates.QueueDeclaration Queue) : HistoryEvent;
+
+internal sealed record AmqpPublished(
+    string Queue,
+    int Number,
+    long SentMs,
+    int Priority,
+    int? TtlMs = null,
+    int DelayMs = 0,
+    long? ConfirmedMs = null,
+    long? NackedMs = null
+) : HistoryEvent;
+
+/// <summary>A channel of the consumer of such a queue has ended.</summary>
+/// <param name="ClosedMs">Null unless the node confirmed its close.</param>
+internal sealed record AmqpConsumed(string Queue, long OpenedMs, List<AmqpSettled> Deliveries, long? ClosedMs = null) : HistoryEvent;
+
+internal sealed record AmqpSettled(int Number, long AskedMs, bool IsRedelivered, int ReturnCount, Fates.Outcome Outcome, long? SettledMs);
+
+/// <summary>A message of such a queue came as a dead letter, or one of the delayed exchange after its delay.</summary>
+internal sealed record AmqpForwarded(string Queue, Fates.Arrival Arrival, bool IsArchived) : HistoryEvent;
 
 /// <summary>A consumer committed an offset.</summary>
 internal sealed record OffsetCommit(string Group, string Partition, long Offset, long StartMs, long EndMs, Outcome Outcome) : HistoryEvent;

@@ -8,7 +8,8 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal class Amqp : Scenario
 {
-    public override string Summary => "RabbitMQ's client uses durable queues, while nodes stand still, are killed and are stopped.";
+    public override string Summary =>
+        "RabbitMQ's client uses durable queues, some with limits, and delays, while nodes stand still, are killed and are stopped.";
 
     public override string[] Settings => [$"amqp.listeners=PLAINTEXT://{Node.AddressMark}:{Node.AmqpPort}"];
 
