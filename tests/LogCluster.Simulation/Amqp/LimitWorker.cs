@@ -114,8 +114,10 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
         finally
         {
             visit.IsInUse = false;
-            while (channel.Pushes.TryDequeue(out var unread))
-                Note(unread, visit, room.TryDequeue(out var askedMs) ? askedMs : throw World.Fail($"{Name} got more than its prefetch"));
+            if (channel.Pushes.Count > room.Count)
+                World.Fail($"{Name} got more than its prefetch");
+            foreach (var (unread, askedMs) in channel.Pushes.Zip(room))
+                Note(unread, visit, askedMs);
         }
     }
 
