@@ -21,8 +21,9 @@ internal sealed class Alarm(TimeProvider time, Action wake)
         Volatile.Write(ref _dueMs, monotonicMs);
         _timer ??= time.CreateTimer(Fire, null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         // A deadline of long.MinValue means at once, and its distance from now would overflow.
-        var nowMs = time.MonotonicMs();
-        _timer.Change(TimeSpan.FromMilliseconds(Math.Clamp(monotonicMs, nowMs + 1, nowMs + SleepMsMax) - nowMs), Timeout.InfiniteTimeSpan);
+        var startMs = time.MonotonicMs();
+        var sleepMs = Math.Clamp(monotonicMs, startMs + 1, startMs + SleepMsMax) - startMs;
+        _timer.Change(TimeSpan.FromMilliseconds(sleepMs), Timeout.InfiniteTimeSpan);
     }
 
     public void Stop()

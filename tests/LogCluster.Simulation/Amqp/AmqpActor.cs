@@ -8,7 +8,7 @@ namespace LogCluster.Simulation.Amqp;
 internal abstract class AmqpActor(ClusterWorkload workload, string name) : PatientClient(workload, name)
 {
     /// <summary>After the faults, anything that a client waits for must happen within this time.</summary>
-    protected static readonly TimeSpan Patience = TimeSpan.FromSeconds(40);
+    protected static readonly TimeSpan ProgressMax = TimeSpan.FromSeconds(40);
 
     /// <summary>Virtual time, which no jump of a clock changes.</summary>
     protected long WorldMs => World.Now.Ticks / TimeSpan.TicksPerMillisecond;

@@ -55,7 +55,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
 
     protected async Task ExpectAsync(Func<string?> findViolation)
     {
-        for (var end = World.Now + Patience; findViolation() is { } violation; await Delay(250))
+        for (var end = World.Now + ProgressMax; findViolation() is { } violation; await Delay(250))
         {
             if (World.Now > end)
                 throw World.Fail(violation);

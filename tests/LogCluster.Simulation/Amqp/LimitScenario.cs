@@ -90,7 +90,11 @@ public static class LimitScenario
             await Task.WhenAll(workers.Select(worker => worker.Declared));
             await Task.WhenAll([MoveAsync(histories[0].Weather), .. histories.Select(one => new LimitPublisher(Shared, one).Start())]);
             await Task.WhenAll(workers.Select(worker => worker.DrainAsync()));
-            for (var end = World.Now + Patience; World.Now < end && histories.Exists(one => new FateRules(one).HasOpenMessage(WorldMs)); )
+            for (
+                var end = World.Now + ProgressMax;
+                World.Now < end && histories.Exists(one => new FateRules(one).HasOpenMessage(WorldMs));
+
+            )
                 await Delay(250);
             workers.ForEach(worker => worker.Stop());
             await Task.WhenAll(consuming);
@@ -140,7 +144,7 @@ public static class LimitScenario
         private async Task ReadArchiveAsync(AmqpChannel channel)
         {
             await channel.ConsumeAsync(Archive, noAck: true);
-            while (await channel.NextAsync(histories.Exists(LacksArrivals) ? Patience : TimeSpan.FromSeconds(2)) is { } delivery)
+            while (await channel.NextAsync(histories.Exists(LacksArrivals) ? ProgressMax : TimeSpan.FromSeconds(2)) is { } delivery)
             {
                 var (history, arrival) = Read(delivery);
                 history.Archive.Add(arrival);

@@ -37,7 +37,7 @@ internal sealed class LimitWorker(ClusterWorkload workload, QueueHistory history
         if (_isAbsent && history is { Queue.TtlMs: not null, ClocksAgree: true })
         {
             // Counting the messages would wake the queue, so its dead letters have to come by themselves.
-            for (var end = World.Now + Patience; new FateRules(history).HasOpenMessage(WorldMs); await Delay(250))
+            for (var end = World.Now + ProgressMax; new FateRules(history).HasOpenMessage(WorldMs); await Delay(250))
             {
                 if (World.Now > end)
                     throw World.Fail($"messages of {history.Queue} are lost, or do not expire without a consumer");
