@@ -189,6 +189,9 @@ public sealed class CommitClient(Cluster cluster)
             error = await _queues.TryAlterAsync(group, offsets.ToDictionary(entry => entry.Key, entry => entry.Value.Offset));
         if (error == ErrorCode.UnknownMemberId)
             throw new AdminException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
+        // The consumers of an AMQP queue are no members, so only the coordinator can refuse for them.
+        if (error == ErrorCode.NonEmptyGroup)
+            throw new AdminException($"Group {group} has running consumers ({error.Name()}). Stop them first.", AdminFault.GroupNotHeld);
         error.ThrowIfError($"Offsets of group {group}");
     }
 

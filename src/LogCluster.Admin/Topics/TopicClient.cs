@@ -127,7 +127,10 @@ public sealed class TopicClient(Cluster cluster)
                 else if (partition.ErrorCode != ErrorCode.None)
                 {
                     lock (failed)
-                        failed[id] = partition.ErrorCode.Describe();
+                        failed[id] =
+                            partition.ErrorCode == ErrorCode.PolicyViolation
+                                ? $"the topic is compacted, or belongs to an AMQP queue, which you can purge ({partition.ErrorCode.Name()})"
+                                : partition.ErrorCode.Describe();
                 }
             }
         }

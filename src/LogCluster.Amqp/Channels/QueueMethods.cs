@@ -5,6 +5,7 @@ using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
@@ -205,7 +206,7 @@ internal sealed class QueueMethods(Session session)
         var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);
         var fault =
             image.IsExchange(name) ? "is an exchange"
-            : QueueProvisioner.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
+            : QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
             : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
                 ? "has several partitions, so no consumer can be the only active one"
             : null;

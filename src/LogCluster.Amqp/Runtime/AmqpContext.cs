@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Messaging.Exchanges;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
@@ -20,7 +21,7 @@ namespace LogCluster.Amqp.Runtime;
 public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplication replication, LiveConfig live)
 {
     /// <summary>The id that every AMQP client has in quotas.</summary>
-    public const string ClientId = "amqp";
+    public const string ClientId = QueueResources.ClientId;
 
     private readonly Random _random = runtime.OwnRandom();
     private volatile bool _isStopped;

@@ -2,6 +2,7 @@ using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
@@ -92,7 +93,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>The topic to which its messages are written; null if this image lacks it.</summary>
     public TopicImage? FindInlet(MetadataImage image) =>
         !IsDelayQueue ? image.FindTopic(record.TopicId)
-        : QueueProvisioner.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
+        : QueueResources.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
         : null;
 
     /// <summary>In an existing topic the routing key chooses the partition, as the key of a Kafka producer does.</summary>

@@ -19,11 +19,7 @@ namespace LogCluster.Amqp.Topologies;
 /// </summary>
 internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, LeaderRouter router)
 {
-    private const string IdKey = "amqp.queue.id";
     private const int PlacementRetryMs = 500;
-
-    /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
-    public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => image.ConfigsOf(resource).GetValueOrDefault(IdKey);
 
     public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
 
@@ -43,7 +39,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             return Refusal($"the topic or the node of {queue} is gone");
         if (!OwnsGroup(queue))
         {
-            if (QueueIdOf(GroupOf(queue), node.Image) is not null)
+            if (QueueResources.QueueIdOf(GroupOf(queue), node.Image) is not null)
                 return GroupExists(queue.Record.Resource);
             if (await TryChangeGroupAsync(queue, GroupStep.CheckUnused) is not { Refusal: 0 } and var used)
                 return used;
@@ -149,7 +145,6 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         };
     }
 
-    /// <summary>The settings keep the promises of a queue, whatever the defaults of the cluster are.</summary>
     private CreateTopicsRequest.CreatableTopic TopicFor(AmqpQueue queue)
     {
         var replicas = node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
@@ -158,15 +153,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         replicas = Math.Max(replicas, node.Config.DefaultReplicationFactor);
         (string Key, string Value)[] settings =
         [
-            (IdKey, $"{queue.Id}"),
-            ("cleanup.policy", "delete"),
-            ("retention.ms", "-1"),
-            ("retention.bytes", "-1"),
-            ("flush.policy", "group"),
-            // A TTL counts from the arrival, whatever time a producer of Kafka has set.
-            ("message.timestamp.type", "LogAppendTime"),
+            (QueueResources.IdKey, $"{queue.Id}"),
+            .. QueueResources.RequiredSettings,
             ("min.insync.replicas", $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}"),
-            ("unclean.leader.election.enable", "false"),
             ("max.message.bytes", $"{AmqpMessage.BodyBytesMax + (1 << 20)}"),
             ("segment.bytes", $"{128 << 20}"),
         ];
@@ -208,7 +197,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             [
                 new()
                 {
-                    Name = IdKey,
+                    Name = QueueResources.IdKey,
                     ConfigOperation = id is null ? Delete : Set,
                     Value = id,
                 },
@@ -222,12 +211,12 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var image = node.Image;
         var topic = queue.Record.OwnsTopic ? image.FindTopic(queue.Record.Topic) : null;
         var isOwn = queue.Record.TopicId.IsZero
-            ? QueueIdOf(ConfigResource.Topic(queue.Record.Topic), image) == $"{queue.Id}"
+            ? QueueResources.QueueIdOf(ConfigResource.Topic(queue.Record.Topic), image) == $"{queue.Id}"
             : topic?.Id == queue.Record.TopicId;
         return isOwn ? topic : null;
     }
 
-    private bool OwnsGroup(AmqpQueue queue) => QueueIdOf(GroupOf(queue), node.Image) == $"{queue.Id}";
+    private bool OwnsGroup(AmqpQueue queue) => QueueResources.QueueIdOf(GroupOf(queue), node.Image) == $"{queue.Id}";
 
     private static ConfigResource GroupOf(AmqpQueue queue) => new(ConfigResource.GroupType, queue.Record.Resource);
 

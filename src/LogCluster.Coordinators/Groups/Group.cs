@@ -1,7 +1,6 @@
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
-using LogCluster.Rules.Diagnosis;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
@@ -39,9 +38,7 @@ internal abstract class Group(string id)
     public abstract bool IsSubscribed(string topic);
 
     /// <summary>An operator wants the members to have no partitions.</summary>
-    public bool IsHeldIn(MetadataImage image) =>
-        image.ConfigsOf(new ConfigResource(ConfigResource.GroupType, Id)).TryGetValue(GroupSample.HeldKey, out var text)
-        && bool.Parse(text);
+    public bool IsHeldIn(MetadataImage image) => image.IsHeld(Id);
 
     /// <summary>The hold has taken effect, so the offsets may change as if there were no members.</summary>
     public bool IsHoldEffective(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));

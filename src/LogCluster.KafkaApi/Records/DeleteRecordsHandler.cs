@@ -7,7 +7,7 @@ namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// DeleteRecords 0-2 (KIP-107): raises the log start offset, to the high watermark for offset -1. The response waits for the live replicas.
-/// Logs that are only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics.
+/// Logs that are only compacted keep their records (POLICY_VIOLATION), and so do the cluster's own topics and those of AMQP queues.
 /// </summary>
 public sealed class DeleteRecordsHandler(DeletionService service) : ApiHandler<DeleteRecordsRequest, DeleteRecordsResponse>
 {

@@ -15,6 +15,8 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <summary>The consumers of AMQP are no members, and without its state their queue would deliver everything again.</summary>
     private static readonly Fault OwnedByQueue = new(ErrorCode.NonEmptyGroup, "The group belongs to an AMQP queue: delete that queue.");
 
+    private static readonly Fault Consumed = new(ErrorCode.NonEmptyGroup, "The AMQP queue has consumers: stop them, or hold the group.");
+
     public ShareGroupService Groups => Services.Groups;
 
     /// <summary>
@@ -54,7 +56,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     public Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets, Requester requester) =>
         WithHistoryAsync(
             groupId,
-            () => Groups.AlterOffsetsAsync(groupId, startOffsets),
+            async before => FaultOfReset(groupId, before) ?? await Groups.AlterOffsetsAsync(groupId, startOffsets),
             id => startOffsets.TryGetValue(id, out var offset) ? offset : null,
             requester
         );
@@ -63,10 +65,21 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds, Requester requester) =>
         WithHistoryAsync(
             groupId,
-            () => IsOfAmqp(groupId) ? Task.FromResult<Fault?>(OwnedByQueue) : Groups.DeleteOffsetsAsync(groupId, topicIds),
+            _ => IsOfAmqp(groupId) ? Task.FromResult<Fault?>(OwnedByQueue) : Groups.DeleteOffsetsAsync(groupId, topicIds),
             id => topicIds?.Contains(id.TopicId) == false ? null : -1,
             requester
         );
+
+    /// <summary>The coordinator refuses a reset beside members. Only the states know of the consumers of AMQP.</summary>
+    private Fault? FaultOfReset(string groupId, ShareProgress progress)
+    {
+        if (!IsOfAmqp(groupId) || Services.Image.IsHeld(groupId))
+            return null;
+        var (error, states) = progress;
+        return states.Any(one => one.State.Notes is { IsConsumed: true }) ? Consumed
+            : error.IsRetriable() ? new(error, "The state of the AMQP queue cannot be read, so it may have consumers.")
+            : null;
+    }
 
     private bool IsOfAmqp(string groupId) => Services.Image.ConfigOfGroup(groupId, Services.Config).AmqpQueueId.Length > 0;
 
@@ -74,12 +87,13 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <param name="targetOf">The new start offset; null if the partition stays as it is.</param>
     private async Task<Fault?> WithHistoryAsync(
         string groupId,
-        Func<Task<Fault?>> change,
+        Func<ShareProgress, Task<Fault?>> change,
         Func<TopicIdPartition, long?> targetOf,
         Requester requester
     )
     {
-        var (_, states) = await StatesOfAsync(groupId, asked: null);
+        var progress = await StatesOfAsync(groupId, asked: null);
+        var (_, states) = progress;
         var moves =
             from before in states
             let topicId = Services.Image.FindTopic(before.Id.Topic)?.Id ?? default
@@ -93,7 +107,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
                 From = before.State.StartOffset,
                 To = target.Value,
             };
-        var fault = await change();
+        var fault = await change(progress);
         if (fault is null && states.Count > 0)
             await Groups.NoteChangeAsync(groupId, [.. moves], requester);
         return fault;

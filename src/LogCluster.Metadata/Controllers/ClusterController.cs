@@ -125,8 +125,15 @@ public sealed class ClusterController : IStateMachine
     public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) =>
         new DirectoryAssignment(_state).Decide(request);
 
-    public Decision<CreateTopicsResponse> CreateTopics(CreateTopicsRequest request, MutatingClient? client = null, Caller? caller = null) =>
-        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller)).Decide(request);
+    public Decision<CreateTopicsResponse> CreateTopics(
+        CreateTopicsRequest request,
+        MutatingClient? client = null,
+        Caller? caller = null,
+        bool isOfNode = false
+    ) =>
+        new TopicCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client), ClaimsOf(caller), isOfNode).Decide(
+            request
+        );
 
     public Decision<DeleteTopicsResponse> DeleteTopics(DeleteTopicsRequest request, MutatingClient? client = null) =>
         new TopicDeletion(Image, _mutations?.Open(client)).Decide(request);
@@ -138,11 +145,14 @@ public sealed class ClusterController : IStateMachine
     public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request, MutatingClient? client = null) =>
         new PartitionCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
 
-    public Decision<IncrementalAlterConfigsResponse> AlterConfigs(IncrementalAlterConfigsRequest request, Caller? caller = null) =>
-        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller)).Decide(request);
+    public Decision<IncrementalAlterConfigsResponse> AlterConfigs(
+        IncrementalAlterConfigsRequest request,
+        Caller? caller = null,
+        bool isOfNode = false
+    ) => new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode).Decide(request);
 
     public Decision<AlterConfigsResponse> AlterConfigs(AlterConfigsRequest request, Caller? caller = null) =>
-        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller)).Decide(request);
+        new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode: false).Decide(request);
 
     private OwnerClaims ClaimsOf(Caller? caller) =>
         new(StandingWork.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));

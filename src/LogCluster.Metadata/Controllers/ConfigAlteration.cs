@@ -14,7 +14,8 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides IncrementalAlterConfigs and AlterConfigs for the values in the metadata: those of topics, brokers, groups and client metrics. It
 /// changes a resource completely or not at all. A broker checks its own configuration before it forwards the request.
 /// </summary>
-internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, OwnerClaims claims)
+/// <param name="isOfNode">A node asks in its own name, so it may give a topic or a group to an AMQP queue, or take it back.</param>
+internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, OwnerClaims claims, bool isOfNode)
 {
     private readonly List<IMetadataRecord> _records = [];
     private readonly SettingsBudget _budget = new();
@@ -30,7 +31,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             var named = requested.Configs.Where(config =>
                 (ConfigOperation)config.ConfigOperation is ConfigOperation.Set or ConfigOperation.Append
             );
-            fault ??= Change(resource, values, named.Select(config => (config.Name, config.Value)));
+            fault ??= Change(resource, values, named.Select(config => (config.Name, config.Value)), isIncremental: true);
             response.Responses.Add(
                 new()
                 {
@@ -55,7 +56,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 values[config.Name] = config.Value!;
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
-                : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values, named: []);
+                : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values, named: [], isIncremental: false);
             response.Responses.Add(
                 new()
                 {
@@ -71,10 +72,17 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
     }
 
     /// <param name="named">The values that the caller has set or appended one by one.</param>
-    private Fault? Change(ConfigResource resource, SortedDictionary<string, string> values, IEnumerable<(string Key, string? Value)> named)
+    private Fault? Change(
+        ConfigResource resource,
+        SortedDictionary<string, string> values,
+        IEnumerable<(string Key, string? Value)> named,
+        bool isIncremental
+    )
     {
         if (FaultOf(resource, values) is { } fault)
             return fault;
+        if (!isOfNode && QueueResources.FaultOfChange(image, resource, values, namesRemovals: isIncremental) is { } harm)
+            return harm;
         // An appended list may be too long for a record.
         if (values.FirstOrDefault(pair => Encoding.UTF8.GetByteCount(pair.Value) > WireLimits.StringBytesMax).Key is { } tooLong)
             return new Fault(

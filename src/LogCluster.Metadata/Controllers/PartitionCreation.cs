@@ -49,7 +49,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             );
         }
 
-        if (state.Image.ConfigsOf(ConfigResource.Topic(topic.Name)).ContainsKey("amqp.queue.id"))
+        if (QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), _image) is not null)
             return new Fault(ErrorCode.InvalidPartitions, "The topic of an AMQP queue has one partition, which keeps its order.");
         if (state.Image.IsExchange(topic.Name))
             return new Fault(

@@ -9,7 +9,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>Decides CreateTopics (KIP-4): checks each topic as Kafka does, and creates the records of the valid ones.</summary>
-internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance, OwnerClaims claims)
+/// <param name="isOfNode">A node has made the request, so the topics may be those of AMQP queues.</param>
+internal sealed class TopicCreation(ControllerState state, Random random, MutationAllowance? allowance, OwnerClaims claims, bool isOfNode)
 {
     /// <summary>The most partitions that one request may create, so that they fit into one batch. Kafka has the same limit.</summary>
     public const int PartitionsPerRequestMax = 10_000;
@@ -72,6 +73,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
         if (internalTopic?.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } badShape)
             return Reject(topic, badShape);
+        if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
+            return Reject(topic, forged);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)
             return Reject(topic, badExchange);
         if (PlacementOf(topic, out var placement) is { } badPlacement)

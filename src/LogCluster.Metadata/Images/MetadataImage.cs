@@ -4,6 +4,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Metadata.Images;
 
@@ -77,6 +78,10 @@ public sealed record MetadataImage
     /// <summary>The source of an exchange; null for any resource without one.</summary>
     public ExchangeSource? SourceOf(ConfigResource resource) =>
         ExchangeSource.Parse(ConfigsOf(resource).GetValueOrDefault(ExchangeSource.Key));
+
+    /// <summary>Whether an operator has stopped the consumers of a group.</summary>
+    public bool IsHeld(string groupId) =>
+        ConfigsOf(new(ConfigResource.GroupType, groupId)).TryGetValue(GroupSample.HeldKey, out var text) && bool.Parse(text);
 
     public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }

@@ -2,6 +2,7 @@ using System.Net;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 
 namespace LogCluster.Node.Controllers;
@@ -12,6 +13,9 @@ public readonly record struct ClientCall(Caller Caller, string? ClientId, short 
 {
     /// <summary>The client as quotas see it.</summary>
     public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
+
+    /// <summary>A node has made the request, for itself or for an AMQP queue. This guards against accidents, not against liars.</summary>
+    public bool IsOfNode => ClientId == QueueResources.ClientId || NodeClientIds.Contains(ClientId);
 
     public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);
 

@@ -35,12 +35,16 @@ public sealed class ControllerClient(
             request,
             call,
             response => First(response.Topics, topic => topic.ErrorCode),
-            machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6), call.Caller)
+            machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6), call.Caller, call.IsOfNode)
         );
 
     /// <summary>Creates topics in this broker's own name.</summary>
     internal Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
-        SendCommandAsync(request, response => First(response.Topics, topic => topic.ErrorCode), machine => machine.CreateTopics(request));
+        SendCommandAsync(
+            request,
+            response => First(response.Topics, topic => topic.ErrorCode),
+            machine => machine.CreateTopics(request, isOfNode: true)
+        );
 
     public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request, ClientCall call) =>
         ForwardCommandAsync(
@@ -79,7 +83,7 @@ public sealed class ControllerClient(
             request,
             call,
             response => First(response.Responses, resource => resource.ErrorCode),
-            machine => machine.AlterConfigs(request, call.Caller)
+            machine => machine.AlterConfigs(request, call.Caller, call.IsOfNode)
         );
 
     /// <summary>Changes settings in this broker's own name.</summary>
@@ -87,7 +91,7 @@ public sealed class ControllerClient(
         SendCommandAsync(
             request,
             response => First(response.Responses, resource => resource.ErrorCode),
-            machine => machine.AlterConfigs(request)
+            machine => machine.AlterConfigs(request, isOfNode: true)
         );
 
     /// <summary>Deletes topics in this broker's own name.</summary>

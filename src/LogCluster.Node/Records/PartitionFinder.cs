@@ -1,4 +1,6 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Partitions;
 using LogCluster.Replication.InSync;
@@ -15,6 +17,9 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
     /// </summary>
     public Partition? Find(in TopicKey topic, int index) =>
         topic.IsById ? partitions.Find(topic.Id, index) : partitions.Find(topic.Name, index);
+
+    /// <summary>Whether an AMQP queue owns the topic.</summary>
+    public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), metadata.Current) is not null;
 
     /// <summary>The topic is unknown, other brokers hold the partition, or its log could not be opened.</summary>
     public ErrorCode WhyMissing(in TopicKey key, int index)

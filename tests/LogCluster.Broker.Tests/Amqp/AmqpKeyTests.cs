@@ -23,10 +23,10 @@ public sealed class AmqpKeyTests
     {
         using var node = new MessageBroker(AmqpNodes.Listener);
         node.Create("free");
-        node.Create("owned", ("amqp.queue.id", "another"));
         node.Broker.RunAmqp(async channel =>
         {
             await channel.DeclareAsync("first", new() { ["x-topic"] = "free" });
+            await channel.DeclareAsync("owned");
             Assert.Equal(406, await channel.DeclareAsync("second", new() { ["x-topic"] = "owned" }).RefusalAsync());
         });
     }

@@ -1,4 +1,4 @@
-namespace LogCluster.Node.Quotas;
+namespace LogCluster.Node.Authorization;
 
 /// <summary>
 /// Recognises the client ids that nodes use among themselves, ours and Kafka's. It guards against accidents, and the authorizer against

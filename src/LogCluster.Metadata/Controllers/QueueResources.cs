@@ -1,0 +1,90 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// The topics and groups that belong to AMQP queues, and the changes that would lose or repeat their messages. A tool that treats all
+/// topics alike must not make those. Pure.
+/// </summary>
+public static class QueueResources
+{
+    /// <summary>The setting of a topic or a group that has the id of its queue.</summary>
+    public const string IdKey = "amqp.queue.id";
+
+    /// <summary>The id that every AMQP client has in quotas, and with which a node creates the topic of its queue.</summary>
+    public const string ClientId = "amqp";
+
+    private const string RetentionKey = "retention.ms";
+
+    /// <summary>The settings that keep the promises of a queue, whatever the defaults of the cluster are.</summary>
+    public static IReadOnlyList<(string Key, string Value)> RequiredSettings { get; } =
+    [
+        ("cleanup.policy", "delete"),
+        (RetentionKey, "-1"),
+        ("retention.bytes", "-1"),
+        ("flush.policy", "group"),
+        // A TTL counts from the arrival, whatever time a producer of Kafka has set.
+        ("message.timestamp.type", "LogAppendTime"),
+        ("unclean.leader.election.enable", "false"),
+    ];
+
+    /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
+    public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => QueueIdIn(image.ConfigsOf(resource));
+
+    /// <summary>INVALID_CONFIG if a client gives a new topic the id of a queue.</summary>
+    internal static Fault? FaultOfCreation(IReadOnlyDictionary<string, string> values) =>
+        QueueIdIn(values) is null ? null : Invalid($"Only the declaration of an AMQP queue sets {IdKey}.");
+
+    /// <summary>
+    /// INVALID_CONFIG if a client changes the id of a queue, or a setting that the queue needs. A setting that is wrong already may stay.
+    /// </summary>
+    /// <param name="namesRemovals">The request names each key that it removes. Only such a request can take a held queue apart.</param>
+    internal static Fault? FaultOfChange(
+        MetadataImage image,
+        ConfigResource resource,
+        IReadOnlyDictionary<string, string> values,
+        bool namesRemovals
+    )
+    {
+        var old = image.ConfigsOf(resource);
+        if (QueueIdIn(old) is not { } id)
+            return FaultOfCreation(values);
+        if (QueueIdIn(values) is null && namesRemovals && image.IsHeld(resource.Name))
+            return null;
+        if (QueueIdIn(values) != id)
+            return Invalid(
+                $"{resource.Name} belongs to an AMQP queue, and must keep its {IdKey}. Change single keys, or delete the queue."
+            );
+        if (resource.Type != ConfigResource.TopicType)
+            return null;
+        // The retention of an exchange spares its pending messages.
+        var required = RequiredSettings.Where(setting => setting.Key != RetentionKey || !image.IsExchange(resource.Name));
+        foreach (var (key, value) in required)
+        {
+            if (Changes(key) && values.GetValueOrDefault(key)?.Trim() != value)
+                return Invalid($"{resource.Name} belongs to an AMQP queue, which could lose messages without {key}={value}.");
+        }
+
+        var routing = old.Keys.Concat(values.Keys).Where(key => key.StartsWith(ExchangeSettings.KeyPrefix, StringComparison.Ordinal));
+        return routing.FirstOrDefault(Changes) is { } changed
+            ? Invalid($"{resource.Name} belongs to AMQP, which could lose or repeat messages with another {changed}.")
+            : null;
+
+        bool Changes(string key) => values.GetValueOrDefault(key) != old.GetValueOrDefault(key);
+    }
+
+    /// <summary>POLICY_VIOLATION for an internal topic without which the queues would forget their messages or their progress.</summary>
+    internal static Fault? FaultOfDeletion(string topic, MetadataImage image) =>
+        InternalTopic.Find(topic) is { } kind
+        && kind != InternalTopic.Transactions
+        && image.Configs.Values.Any(values => QueueIdIn(values) is not null)
+            ? new(ErrorCode.PolicyViolation, $"The durable queues of AMQP need {topic}. Delete them first.")
+            : null;
+
+    private static string? QueueIdIn(IReadOnlyDictionary<string, string> values) =>
+        values.GetValueOrDefault(IdKey) is { Length: > 0 } id ? id : null;
+
+    private static Fault Invalid(string message) => new(ErrorCode.InvalidConfig, message);
+}
