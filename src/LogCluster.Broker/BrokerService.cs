@@ -69,6 +69,7 @@ internal sealed class BrokerService : IDisposable
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
+            WaitingBudget = runtime.Budgets.Waiting,
         };
         _server = services.Listeners.Open(table, runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);

@@ -9,7 +9,6 @@ namespace LogCluster.Core.Buffers;
 public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDisposable
 {
     private byte[]? _array = BytePool.Rent(length);
-    private long _heldBytes = length;
 
     public int Length { get; } = length;
 
@@ -24,20 +23,14 @@ public sealed class PooledBuffer(int length, MemoryBudget? budget = null) : IDis
 
     public Span<byte> Span => Memory.Span;
 
-    /// <summary>Acquires further bytes from the buffer's budget, for what the owner makes of it. Disposing releases them too.</summary>
-    public async ValueTask HoldMoreAsync(long bytes)
-    {
-        if (budget is null)
-            return;
-        await budget.AcquireAsync(bytes, _heldBytes);
-        _heldBytes += bytes;
-    }
+    /// <summary>The budget that counts these bytes; null if none does.</summary>
+    public MemoryBudget? Budget => budget;
 
     public void Dispose()
     {
         if (Interlocked.Exchange(ref _array, null) is not { } array)
             return;
         BytePool.Return(array);
-        budget?.Release(_heldBytes);
+        budget?.Release(Length);
     }
 }

@@ -21,6 +21,14 @@ internal static class GroupApis
 
     public static int BudgetedBytesOf(RequestContext context) => context.RequestBytes > UnbudgetedBytesMax ? context.RequestBytes : 0;
 
+    /// <summary>Acquires the memory for a wait for a rebalance. After true, the caller releases <paramref name="heldBytes"/>.</summary>
+    public static bool TryBudgetWait(RequestContext context, MemoryBudget waiting, int heldBytes)
+    {
+        if (!context.TryBudgetWait())
+            return false;
+        return heldBytes == 0 || waiting.TryAcquire(heldBytes);
+    }
+
     public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Connection.Remote.Host);
 
     /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
@@ -54,7 +62,7 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
     {
         var heldBytes = GroupApis.BudgetedBytesOf(context);
-        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+        if (!GroupApis.TryBudgetWait(context, waiting, heldBytes))
             return new JoinGroupResponse
             {
                 ErrorCode = ErrorCode.CoordinatorLoadInProgress,
@@ -100,7 +108,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
         if (context.Version >= ProtocolVersion && (request.ProtocolType is null || request.ProtocolName is null))
             return new SyncGroupResponse { ErrorCode = ErrorCode.InconsistentGroupProtocol };
         var heldBytes = GroupApis.BudgetedBytesOf(context);
-        if (heldBytes > 0 && !waiting.TryAcquire(heldBytes))
+        if (!GroupApis.TryBudgetWait(context, waiting, heldBytes))
             return new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress };
         try
         {

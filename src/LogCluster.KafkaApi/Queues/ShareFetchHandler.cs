@@ -15,6 +15,9 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
 {
     private const sbyte BatchOptimized = 0;
 
+    /// <summary>So long may a fetch keep memory that other requests need. Without any wait its client would repeat it at once.</summary>
+    private const int UnbudgetedWaitMsMax = 100;
+
     protected override Admission Authorize(ShareFetchRequest request, RequestContext context) =>
         Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
@@ -50,7 +53,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
         if (request is { ShareSessionEpoch: not ShareSessions.CloseEpoch, MaxRecords: > 0 })
             await round.AcquireAsync(
                 new(request.MaxRecords, request.MaxBytes, request.ShareAcquireMode == BatchOptimized),
-                request.MaxWaitMs,
+                context.TryBudgetWait() ? request.MaxWaitMs : Math.Min(request.MaxWaitMs, UnbudgetedWaitMsMax),
                 context.RequestBytes
             );
         await round.CompleteAsync(request.ShareSessionEpoch == ShareSessions.CloseEpoch);

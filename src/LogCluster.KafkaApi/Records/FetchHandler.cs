@@ -78,6 +78,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
             ReplicaEpoch = request.ReplicaState?.ReplicaEpoch ?? InSyncMember.UnknownEpoch,
             IsReadCommitted = request.IsolationLevel == ReadCommitted,
             MayReadFromFollower = context.Version >= FollowerReadVersion,
+            LacksBudget = !context.TryBudgetWait(),
             Rack = request.RackId,
             UsesTopicIds = context.Version >= TopicIdVersion,
         };

@@ -7,7 +7,6 @@ using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Quotas;
-using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
@@ -132,13 +131,13 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     {
         try
         {
+            RepeatedEntries.RemoveFrom(request, context.HasManyEntries);
             var admission = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
             // Clients treat a denial as final, but retry after a closed connection.
             if (!admission.IsAllowed && !context.Table.Authorizer.IsReady)
                 throw new InvalidFrameException(
                     $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
                 );
-            RepeatedEntries.RemoveFrom(request);
             var response = admission.Refusal ?? await HandleAsync(request, context);
             if (response is null)
                 return admission.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
@@ -149,7 +148,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         }
         finally
         {
-            context.ReleaseRequest();
+            context.End();
         }
     }
 
@@ -172,8 +171,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 }
 
 /// <summary>
-/// A request in progress. Owns the frame that the request's slices point into. <see cref="ReleaseRequest"/> gives it back at the latest
-/// when the response is ready; a handler that no longer needs the bytes calls it earlier.
+/// A request in progress. Owns the frame that the request's slices point into, and the memory of its decoded entries. Both go back when the
+/// response is ready. A handler that waits, and no longer needs the bytes, calls <see cref="ReleaseRequest"/> earlier.
 /// </summary>
 /// <param name="table">The APIs of the listener that the request came to.</param>
 public sealed class RequestContext(
@@ -191,6 +190,7 @@ public sealed class RequestContext(
     ];
 
     private readonly int _correlationId = header.CorrelationId;
+    private EntryMemory? _entries;
 
     public ApiTable Table { get; } = table;
 
@@ -236,9 +236,28 @@ public sealed class RequestContext(
     public int RequestBytes => frame.Length;
 
     /// <summary>Completes when the budget of the frame has granted the memory for so many decoded entries and their results.</summary>
-    internal Task HoldEntriesAsync(int count) => frame.HoldMoreAsync((long)count * BudgetedWait.PartitionBytes).AsTask();
+    internal Task HoldEntriesAsync(int count) => (_entries = new(count)).AcquireAsync(frame);
 
-    public void ReleaseRequest() => frame.Dispose();
+    internal bool HasManyEntries => _entries is not null;
+
+    /// <summary>
+    /// Moves the decoded entries to the budget for waiting requests. False if that has no room: they then keep memory that other requests
+    /// need, so the client must not choose how long this one waits.
+    /// </summary>
+    public bool TryBudgetWait() => _entries is null || Table.WaitingBudget is not { } waiting || _entries.TryMoveTo(waiting);
+
+    /// <summary>Gives the frame back before a wait. The decoded entries live on, and stay in a budget.</summary>
+    public void ReleaseRequest()
+    {
+        frame.Dispose();
+        TryBudgetWait();
+    }
+
+    internal void End()
+    {
+        frame.Dispose();
+        _entries?.Dispose();
+    }
 
     public void Audit(IEnumerable<string> changes)
     {

@@ -26,6 +26,9 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     /// <summary>A request with more entries in all its arrays closes its connection.</summary>
     public int EntriesMax { get; init; } = 100_000;
 
+    /// <summary>Counts the decoded entries of requests that wait; null for a listener on which none does.</summary>
+    public MemoryBudget? WaitingBudget { get; init; }
+
     /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
@@ -105,7 +108,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
             ErrorCode = ErrorCode.UnsupportedVersion,
             ApiKeys = [Describe(ApiVersions.Get(ApiKey.ApiVersions))],
         };
-        context.ReleaseRequest();
+        context.End();
         return new RequestRun(default, new ValueTask<WireWriter?>(context.Write(response, version: 0)));
     }
 

@@ -11,10 +11,18 @@ internal static class RepeatedEntries
 {
     private const int RepetitionsMax = 4;
 
-    public static void RemoveFrom(IMessage message)
+    /// <summary>Runs before the access is checked, because each denied entry gets a result too.</summary>
+    /// <param name="hasManyEntries">False for a request of a usual size. Such a fetch is too frequent to search it.</param>
+    public static void RemoveFrom(IMessage message, bool hasManyEntries)
     {
         switch (message)
         {
+            case FetchRequest request when hasManyEntries:
+                Remove(request.Topics, topic => topic.Partitions, (topic, one) => (topic.Topic, topic.TopicId, one.Partition));
+                break;
+            case DescribeProducersRequest request:
+                Remove(request.Topics, topic => topic.PartitionIndexes, (topic, index) => (topic.Name, index));
+                break;
             case DescribeConfigsRequest request:
                 Remove(request.Resources, resource => (resource.ResourceType, resource.ResourceName));
                 break;

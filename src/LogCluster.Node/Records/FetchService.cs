@@ -46,7 +46,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         if (reader.IsReplica && node.Authorizer.AccessOf(client).IsNode)
             client.Connection.UseBudget(replicas.Budget);
         var freeWait = options.RequestBytes <= SmallRequestBytesMax ? ShortWaitMax : TimeSpan.Zero;
-        using var wait = BudgetedWait.Begin(node.WaitingBudget, options.WaitMsMax, freeWait, targets.Count, options.RequestBytes);
+        var wantedMs = options.LacksBudget ? Math.Min(options.WaitMsMax, (int)freeWait.TotalMilliseconds) : options.WaitMsMax;
+        using var wait = BudgetedWait.Begin(node.WaitingBudget, wantedMs, freeWait, targets.Count, options.RequestBytes);
         var started = node.Time.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {
@@ -128,6 +129,9 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
     public long ReplicaEpoch { get; init; } = InSyncMember.UnknownEpoch;
 
     public bool IsReadCommitted { get; init; }
+
+    /// <summary>The decoded request has found no room in the budget for waiting requests, so the fetch must not wait for long.</summary>
+    public bool LacksBudget { get; init; }
 
     /// <summary>The consumer can read from a follower, and follows a hint to one in its <see cref="Rack"/> (KIP-392).</summary>
     public bool MayReadFromFollower { get; init; }

@@ -34,7 +34,7 @@ public sealed record NodeBudgets(
     /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
     private const long ControllerBytesMax = 128L << 20;
 
-    /// <summary>The most entries in all arrays of one request. A request with so many takes about a quarter of the memory.</summary>
+    /// <summary>The most entries in all arrays of one request. A request with so many fills the default budget for requests.</summary>
     public int RequestEntriesMax { get; private init; }
 
     /// <summary>For the keys of all running compactions. With less than it needs, a compaction takes several passes.</summary>
@@ -68,12 +68,12 @@ public sealed record NodeBudgets(
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
     {
-        var requestBytes = config.QueuedMaxRequestBytes;
         var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes")
             ? config.QueuedMaxResponseBytes
             : Math.Min(ResponseBytesMax, memoryBytes / 8);
         var controllerBytes = Math.Min(ControllerBytesMax, memoryBytes / 16);
-        requestBytes = requestBytes > 0 ? requestBytes : Math.Min(RequestBytesMax, memoryBytes / 4);
+        var defaultRequestBytes = Math.Min(RequestBytesMax, memoryBytes / 4);
+        var requestBytes = config.QueuedMaxRequestBytes > 0 ? config.QueuedMaxRequestBytes : defaultRequestBytes;
         return new NodeBudgets(
             new MemoryBudget("requests in memory", requestBytes) { Spare = new("small requests in memory", requestBytes / 16) },
             new MemoryBudget("responses not yet sent", responseBytes),
@@ -90,7 +90,7 @@ public sealed record NodeBudgets(
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             CompactionBytesMax = memoryBytes / 8,
-            RequestEntriesMax = (int)Math.Clamp(memoryBytes / 4 / BudgetedWait.PartitionBytes, 100_000, 4_000_000),
+            RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),
         };
     }
 

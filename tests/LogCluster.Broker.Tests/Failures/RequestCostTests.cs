@@ -1,5 +1,8 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Failures;
@@ -18,6 +21,75 @@ public sealed class RequestCostTests
             Assert.Null(await connection.ReceiveRawAsync());
         });
         Assert.Single(broker.Log, entry => entry.EventId == EventIds.InvalidFrame);
+    }
+
+    [Fact]
+    public void The_largest_request_fits_the_budget_of_a_large_machine()
+    {
+        var budgets = NodeBudgets.From(NodeConfig.Of(), memoryBytes: 64L << 30);
+        Assert.Equal(budgets.ClientRequests.LimitBytes, (long)budgets.RequestEntriesMax * BudgetedWait.PartitionBytes);
+    }
+
+    [Fact]
+    public void Denied_repetitions_get_only_a_few_results()
+    {
+        using var cluster = TestCluster.Combined(1, AclRequests.Open);
+        cluster.Run(1, async connection =>
+        {
+            await connection.AddAclsAsync(AclRequests.Allow(AclOperation.All, Resource.Topic("t"), "other"));
+            var request = new DescribeProducersRequest { Topics = [new() { Name = "t", PartitionIndexes = Many(0) }] };
+            var results = (await connection.CallAsync(request, 0)).Topics[0].Partitions;
+            Assert.Equal(Enumerable.Repeat(ErrorCode.TopicAuthorizationFailed, 5), results.Select(result => result.ErrorCode));
+        });
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_entries_of_a_waiting_fetch_stay_in_a_budget_until_its_response(bool areForgotten)
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t");
+            var request = Requests.Fetch(12, "t", Uuid.Zero, 0);
+            (request.MaxWaitMs, request.SessionEpoch) = (5_000, -1);
+            if (areForgotten)
+                request.ForgottenTopicsData = Many(new FetchRequest.ForgottenTopic { Topic = "u" });
+            else
+                request.Topics[0].Partitions = Many(request.Topics[0].Partitions[0]);
+            var budgets = broker.Node.Budgets!;
+            var fetching = connection.CallAsync(request, 12);
+            await broker.Delay(TimeSpan.FromSeconds(2));
+            Assert.InRange(budgets.Waiting.UsedBytes, 1_000 * BudgetedWait.PartitionBytes, 1_200 * BudgetedWait.PartitionBytes);
+            Assert.Equal(0, budgets.ClientRequests.UsedBytes);
+
+            Assert.Equal(areForgotten ? 1 : 5, (await fetching).Responses[0].Partitions.Count);
+            Assert.Equal((0, 0), (budgets.Waiting.UsedBytes, budgets.ClientRequests.UsedBytes));
+        });
+    }
+
+    [Fact]
+    public void A_join_whose_entries_do_not_fit_the_budget_does_not_wait()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await connection.FindCoordinatorAsync("g");
+            await broker.Delay(TimeSpan.FromSeconds(5));
+            var waiting = broker.Node.Budgets!.Waiting;
+            var request = new JoinGroupRequest
+            {
+                GroupId = "g",
+                SessionTimeoutMs = 10_000,
+                ProtocolType = "other",
+                Protocols = Many(new JoinGroupRequest.JoinGroupRequestProtocol { Name = "p" }),
+            };
+            waiting.Charge(waiting.LimitBytes);
+            Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await connection.CallAsync(request, 4)).ErrorCode);
+            waiting.Release(waiting.LimitBytes);
+            Assert.Equal(ErrorCode.MemberIdRequired, (await connection.CallAsync(request, 4)).ErrorCode);
+        });
     }
 
     [Fact]

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using LogCluster.Fuzz.Nodes;
 using LogCluster.Protocol;
 
 namespace LogCluster.Fuzz.Costs;
@@ -9,7 +8,8 @@ namespace LogCluster.Fuzz.Costs;
 /// its <see cref="SwollenRequest"/>s, from a user without rights and from one with all. The node's own counters give the cost.
 /// <para>
 /// Memory shows at a size that cannot hurt the machine. CPU time is noisy there, so a slow request is sent again with ten times the
-/// entries, where work that grows with their square is a hundred times as much.
+/// entries, where work that grows with their square is a hundred times as much. These requests are small and do not wait;
+/// <see cref="BudgetCheck"/> sends the others.
 /// </para>
 /// </summary>
 internal static class CostCheck
@@ -19,7 +19,7 @@ internal static class CostCheck
     private const double SuspectSeconds = 0.03;
 
     /// <summary>For the description of a few large things, and for the node's page of metrics.</summary>
-    private const long FixedBytesMax = 24_000_000;
+    internal const long FixedBytesMax = 24_000_000;
 
     /// <summary>Counts garbage too, of which a node holds only a part at a time.</summary>
     private const int EntryBytesMax = 6_000;
@@ -46,6 +46,15 @@ internal static class CostCheck
         {
             using var node = await CrowdedNode.StartAsync(api.Name);
             await node.FillAsync();
+            foreach (var request in BudgetCheck.Select(RequestsOf(api)))
+            {
+                requests++;
+                if (await BudgetCheck.FaultOfAsync(node, request) is not { } fault)
+                    continue;
+                findings++;
+                Console.WriteLine($"FAULT: {request}: {fault}");
+            }
+
             foreach (var user in (string[])[CrowdedNode.Stranger, CrowdedNode.Admin])
             {
                 // One finding for each array is enough, and the others may be slow.
@@ -90,20 +99,12 @@ internal static class CostCheck
     private static async Task<Cost> MeasureAsync(CrowdedNode node, string user, SwollenRequest request, int entryCount)
     {
         string[] counters = ["dotnet_gc_allocated_bytes_total", "process_cpu_seconds_total"];
-        var bytes = FuzzedConnection.Encode(request.Api, request.Version, request.Build(node, entryCount), "fuzz", 1);
+        var bytes = request.Encode(node, entryCount);
         using var channel = await node.ConnectAsync(user);
         var before = await node.Process.MetricsAsync(counters);
         if (before.Contains(0))
             throw new InvalidOperationException("The node does not have the counters of its cost.");
-        try
-        {
-            using var response = await CrowdedNode.ExchangeAsync(channel, bytes).WaitAsync(Wait.LongPatience);
-        }
-        catch (IOException)
-        {
-            // The node may refuse a request by closing the connection.
-        }
-
+        await CrowdedNode.SendAsync(channel, bytes).WaitAsync(Wait.LongPatience);
         var after = await node.Process.MetricsAsync(counters);
         return new Cost(bytes.Length, after[0] - before[0], after[1] - before[1]);
     }

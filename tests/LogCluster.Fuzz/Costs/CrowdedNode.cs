@@ -24,6 +24,9 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
     /// <summary>Has a login, but no right.</summary>
     public const string Stranger = "stranger";
 
+    /// <summary>The log end offset of the topic's first partition.</summary>
+    public const int RecordCount = 10_000;
+
     public static readonly byte[] SmallBatch = BoundaryValues.Records(new Random(1), isOdd: false);
 
     private static readonly TcpNetwork Network = new(new TcpNetworkOptions());
@@ -81,7 +84,7 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
         };
         TopicId = (await CallAsync(admin, topics, 7)).Topics[0].TopicId;
         using var batch = new RecordBatchBuilder();
-        for (var i = 0; i < 10_000; i++)
+        for (var i = 0; i < RecordCount; i++)
             batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), NullableBytes.Null, new byte[50]);
         await CallAsync(
             admin,
@@ -234,8 +237,21 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
         return succeeded ? response : throw new IOException($"{TRequest.Key} does not succeed.");
     }
 
+    /// <summary>Sends a request, and completes when the node has responded or closed the connection.</summary>
+    public static async Task SendAsync(IFrameChannel channel, byte[] request)
+    {
+        try
+        {
+            using var response = await ExchangeAsync(channel, request);
+        }
+        catch (IOException)
+        {
+            // The node may refuse a request by closing the connection.
+        }
+    }
+
     /// <summary>Sends a request, and returns the frame of its response; null if the node closes the connection.</summary>
-    public static async Task<PooledBuffer?> ExchangeAsync(IFrameChannel channel, byte[] request)
+    private static async Task<PooledBuffer?> ExchangeAsync(IFrameChannel channel, byte[] request)
     {
         var frame = Frame.Begin();
         frame.WriteRaw(request);

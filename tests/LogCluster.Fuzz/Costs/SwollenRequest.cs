@@ -26,6 +26,9 @@ internal sealed record SwollenRequest(ApiInfo Api, short Version, string Path, s
         return plain.Within(plain.Schema.Body, "");
     }
 
+    /// <summary>True if the client says how long the request waits.</summary>
+    public bool IsPoll => FieldsOf(Schema.Body).Any(one => one.Name == "MaxWaitMs");
+
     private IEnumerable<FieldSchema> FieldsOf(StructSchema type) => type.Fields.Where(field => field.Versions.Contains(Version));
 
     private IEnumerable<SwollenRequest> Within(StructSchema type, string path)
@@ -79,8 +82,10 @@ internal sealed record SwollenRequest(ApiInfo Api, short Version, string Path, s
             };
     }
 
-    /// <summary>Builds the request with about so many entries in the array.</summary>
-    public IMessage Build(CrowdedNode node, int entryCount)
+    /// <summary>The bytes of the request with about so many entries in the array.</summary>
+    public byte[] Encode(CrowdedNode node, int entryCount) => FuzzedConnection.Encode(Api, Version, Build(node, entryCount), "fuzz", 1);
+
+    private IMessage Build(CrowdedNode node, int entryCount)
     {
         var depth = Path.Count(letter => letter == '.');
         var request = MessageType.Find(Schema.Name)!.Create();
@@ -151,9 +156,22 @@ internal sealed record SwollenRequest(ApiInfo Api, short Version, string Path, s
             WireType.Bool => field.Name is not ("AllowAutoTopicCreation" or "IsRenewAck" or "FillsGapsOnly" or "ShutdownApplication"),
             WireType.Records => new RecordData(CrowdedNode.SmallBatch),
             WireType.Bytes => (ReadOnlyMemory<byte>)RequestMaker.Subscription(),
-            _ => RequestMaker.Number(number ?? node.Number(field.Name), field.Type.Element, type),
+            _ => RequestMaker.Number(number ?? NumberToWait(field.Name) ?? node.Number(field.Name), field.Type.Element, type),
         };
     }
+
+    private long? NumberToWait(string field) =>
+        Shape != SwollenShape.Waiting
+            ? null
+            : field switch
+            {
+                "MaxWaitMs" => 60_000,
+                "MinBytes" => 1,
+                "FetchOffset" => CrowdedNode.RecordCount,
+                // A session would merge the entries.
+                "SessionEpoch" => -1,
+                _ => null,
+            };
 
     public override string ToString() => $"{Api.Name} {Version} {Path}, {(Varied.Length == 0 ? "all alike" : $"{Varied} varies")}, {Shape}";
 }
@@ -171,4 +189,7 @@ internal enum SwollenShape
 
     /// <summary>The arrays around the array repeat it.</summary>
     Nested,
+
+    /// <summary>A long poll that finds nothing, so that the node holds its entries.</summary>
+    Waiting,
 }
