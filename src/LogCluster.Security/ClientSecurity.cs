@@ -28,9 +28,9 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
         );
     }
 
-    public IDialer Over(INetwork network) => Tls is null && Sasl is null ? network : new Dialer(this, network);
+    public IDialer Over(IDialer network) => Tls is null && Sasl is null ? network : new Dialer(this, network);
 
-    private sealed class Dialer(ClientSecurity security, INetwork network) : IDialer
+    private sealed class Dialer(ClientSecurity security, IDialer network) : IDialer
     {
         public ILogin? Login => security.Sasl;
 

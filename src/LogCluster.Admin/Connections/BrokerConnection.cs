@@ -6,6 +6,9 @@ namespace LogCluster.Admin.Connections;
 /// <summary>A connection to one broker, with the API versions that it supports. Thread-safe. Its cluster disposes it.</summary>
 public sealed class BrokerConnection : IDisposable
 {
+    /// <summary>The type of endpoint by which DescribeCluster asks a controller (KIP-919).</summary>
+    internal const sbyte ControllerEndpoints = 2;
+
     /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
     private const short ApiVersionsVersion = 3;
 
@@ -127,6 +130,21 @@ public sealed class BrokerConnection : IDisposable
     {
         using var response = await SendAsync(Introduction(_access.ClientId));
         return response.Body;
+    }
+
+    /// <summary>Asks the node for the id of its cluster. Null if it does not say, as a controller does only to administrators.</summary>
+    internal async Task<string?> ReadClusterIdAsync()
+    {
+        if (Supports(ApiKey.Metadata))
+        {
+            using var metadata = await SendAsync(new MetadataRequest { Topics = [], AllowAutoTopicCreation = false });
+            return metadata.Body.ClusterId is { Length: > 0 } id ? id : null;
+        }
+
+        if (!Supports(ApiKey.DescribeCluster))
+            return null;
+        using var described = await SendAsync(new DescribeClusterRequest { EndpointType = ControllerEndpoints });
+        return described.Body.ClusterId is { Length: > 0 } ofController ? ofController : null;
     }
 
     public void Dispose() => _client.Dispose();

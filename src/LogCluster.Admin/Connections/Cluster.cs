@@ -6,7 +6,8 @@ namespace LogCluster.Admin.Connections;
 
 /// <summary>
 /// Connects to a cluster. It opens one connection to each broker when it is first needed, and again after it breaks. The metadata provides
-/// the addresses beyond the bootstrap list. Safe for concurrent use by its owner, which disposes it.
+/// the addresses beyond the bootstrap list. Each new connection must lead to the same cluster. Safe for concurrent use by its owner, which
+/// disposes it.
 /// </summary>
 /// <param name="onWait">Learns what a call waits for, if that takes long.</param>
 public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null) : IDisposable
@@ -38,6 +39,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     private ClusterMetadata? _brokers;
     private ClusterMetadata? _topics;
     private long _controllerMissedAt;
+    private string? _clusterId = access.ClusterId;
 
     /// <summary>The bootstrap list, beginning with the broker that responds.</summary>
     public IEnumerable<PeerAddress> Addresses => _any is { } known ? _candidates.Prepend(known.Address).Distinct() : _candidates;
@@ -84,10 +86,29 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     public WaitNotices Waits { get; } = new(onWait, access.Time);
 
     /// <summary>
-    /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond.
+    /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond, and
+    /// <see cref="OtherClusterException"/> if it belongs to another cluster.
     /// </summary>
-    public Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience) =>
-        BrokerConnection.OpenAsync(access, address, patience);
+    public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience)
+    {
+        var connection = await BrokerConnection.OpenAsync(access, address, patience);
+        try
+        {
+            var id = await connection.ReadClusterIdAsync();
+            var expectedId = Interlocked.CompareExchange(ref _clusterId, id, comparand: null);
+            return id is null || expectedId is null || id == expectedId
+                ? connection
+                : throw new OtherClusterException(address, id, expectedId);
+        }
+        catch
+        {
+            connection.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>The address at which this client reaches a broker.</summary>
+    public PeerAddress AddressOf(BrokerInfo broker) => broker.Id == access.LocalBroker ? access.Bootstrap[0] : broker.Address;
 
     /// <summary>
     /// Connects to the first broker of the bootstrap list that responds. The connection is not shared with the requests to leaders and
@@ -174,11 +195,11 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 
         try
         {
-            return await ConnectAsync(broker.Address);
+            return await ConnectAsync(AddressOf(broker));
         }
-        catch (IOException)
+        catch (IOException fault)
         {
-            await NoteWrongAddressAsync([broker]);
+            await NoteWrongAddressAsync(broker, fault);
             throw;
         }
     }
@@ -277,17 +298,18 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>Connects to these brokers at the same time, and returns the ids of those that do not respond.</summary>
     public async Task<IReadOnlySet<int>> FindSilentAsync(IEnumerable<BrokerInfo> brokers)
     {
-        var responses = await Task.WhenAll(brokers.Select(async broker => (Broker: broker, Responds: await RespondsAsync(broker.Address))));
-        var silent = responses.Where(response => !response.Responds).Select(response => response.Broker).ToList();
-        await NoteWrongAddressAsync(silent);
-        return silent.Select(broker => broker.Id.Value).ToHashSet();
+        var probes = await Task.WhenAll(brokers.Select(async broker => (Broker: broker, Fault: await ProbeAsync(AddressOf(broker)))));
+        var silent = Array.FindAll(probes, probe => probe.Fault is not null);
+        foreach (var (broker, fault) in silent)
+            await NoteWrongAddressAsync(broker, fault!);
+        return silent.Select(probe => probe.Broker.Id.Value).ToHashSet();
     }
 
-    /// <summary>One of the silent brokers may be the one that has just named their addresses.</summary>
-    private async Task NoteWrongAddressAsync(IReadOnlyList<BrokerInfo> silent)
+    /// <summary>A silent broker may be the one that has just named its address, or that address may lead to another cluster.</summary>
+    private async Task NoteWrongAddressAsync(BrokerInfo silent, Exception fault)
     {
-        foreach (var broker in Gaps.WrongAddress is null && _any is { IsBroken: false } ? silent : [])
-            Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access, _any!, broker);
+        if (_any is { IsBroken: false } any && silent.Id != access.LocalBroker)
+            Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access, any, silent, fault);
     }
 
     /// <summary>Finds the unfenced brokers that do not respond, and notes them as a gap.</summary>
@@ -299,17 +321,18 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         return silent;
     }
 
-    private async Task<bool> RespondsAsync(PeerAddress address)
+    /// <summary>Returns why the broker at an address does not respond; null if it does.</summary>
+    private async Task<Exception?> ProbeAsync(PeerAddress address)
     {
         try
         {
             await access.ResolveAsync(address);
             await ConnectAsync(address).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
-            return true;
+            return null;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
         {
-            return false;
+            return e;
         }
     }
 
@@ -373,6 +396,13 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
                 );
         }
     }
+}
+
+/// <summary>Thrown when an address leads to a node of another cluster. That node got no request but the one for its id.</summary>
+public sealed class OtherClusterException(PeerAddress address, string clusterId, string expectedId)
+    : IOException($"{address} belongs to cluster {clusterId}, and not to {expectedId}.")
+{
+    public string ClusterId => clusterId;
 }
 
 /// <summary>Thrown when no broker of the bootstrap list responds. That may change within seconds.</summary>

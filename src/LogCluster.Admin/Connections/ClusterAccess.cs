@@ -17,6 +17,15 @@ public sealed record ClusterAccess(
     /// <summary>Opens every connection; by default without TLS and login.</summary>
     public IDialer Dialer { get; init; } = Network;
 
+    /// <summary>The id that every node must report; null takes that of the first node that responds.</summary>
+    public string? ClusterId { get; init; }
+
+    /// <summary>
+    /// The broker at the first bootstrap address, for a client inside that node; null for other clients. Its advertised address is not
+    /// used, because that may lead to the node only from outside its container.
+    /// </summary>
+    public NodeId? LocalBroker { get; init; }
+
     /// <summary>Limits how fast the client reads records; null for no limit.</summary>
     public ReadThrottle? Throttle { get; init; }
 

@@ -3,20 +3,42 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Connections;
 
-/// <summary>A broker that responds here, but tells clients an address that leads nowhere: <c>advertised.listeners</c> is wrong.</summary>
+/// <summary>
+/// A broker tells clients an address that leads to another cluster, or that leads nowhere although the broker responds here:
+/// <c>advertised.listeners</c> is wrong.
+/// </summary>
+/// <param name="RespondsAt">The address of the broker that has named the advertised one.</param>
 /// <param name="Resolves">The advertised host has an address.</param>
 public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, PeerAddress Advertised, bool Resolves)
 {
     private const sbyte BrokerResource = 4;
 
-    public string Sentence =>
-        $"Broker {Broker} responds at {RespondsAt}, but sends clients to {Advertised}, "
-        + $"which {(Resolves ? "does not respond" : "does not resolve")}. Check advertised.listeners "
-        + "(in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
+    /// <summary>The id of the cluster that responds at the advertised address; null if none does.</summary>
+    public string? OtherCluster { get; init; }
 
-    /// <summary>Checks whether a silent broker is the very one behind <paramref name="connection"/>; null if it is another.</summary>
-    public static async Task<WrongAdvertisedAddress?> FindAsync(ClusterAccess access, BrokerConnection connection, BrokerInfo broker)
+    public string Sentence => $"{Problem}. Check advertised.listeners (in a container: LOGCLUSTER_ADVERTISED_LISTENERS).";
+
+    private string Problem =>
+        OtherCluster is not null
+            ? $"Broker {Broker} of the cluster at {RespondsAt} sends clients to {Advertised}, "
+                + $"where another cluster responds, with the id {OtherCluster}"
+            : $"Broker {Broker} responds at {RespondsAt}, but sends clients to {Advertised}, "
+                + $"which {(Resolves ? "does not respond" : "does not resolve")}";
+
+    /// <summary>
+    /// Checks whether the address of a silent broker leads to another cluster, or the broker is the very one behind
+    /// <paramref name="connection"/>; null if neither is so.
+    /// </summary>
+    /// <param name="fault">Why the connection to the advertised address failed.</param>
+    public static async Task<WrongAdvertisedAddress?> FindAsync(
+        ClusterAccess access,
+        BrokerConnection connection,
+        BrokerInfo broker,
+        Exception fault
+    )
     {
+        if (fault is OtherClusterException other)
+            return new(broker.Id.Value, connection.Address, broker.Address, Resolves: true) { OtherCluster = other.ClusterId };
         if (connection.Address == broker.Address || !await IsAsync(connection, broker))
             return null;
         return new(broker.Id.Value, connection.Address, broker.Address, await access.ResolveAsync(broker.Address));

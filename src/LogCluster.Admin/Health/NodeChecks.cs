@@ -126,7 +126,7 @@ public static class NodeChecks
         foreach (var broker in (await cluster.DescribeAsync([])).Brokers.Values.Where(broker => !silent.Contains(broker.Id.Value)))
         {
             // An older connection would not show a renewed certificate.
-            using var connection = await cluster.OpenAsync(broker.Address, cluster.Timeout);
+            using var connection = await cluster.OpenAsync(cluster.AddressOf(broker), cluster.Timeout);
             var certificate = connection.Certificate;
             Invariant.Check(certificate is not null);
             expiries.Add(certificate.NotAfter);

@@ -12,7 +12,6 @@ namespace LogCluster.Admin.Nodes;
 /// </summary>
 public sealed class ControllerProbe(Cluster cluster)
 {
-    private const sbyte ControllerEndpoints = 2;
     private const string BootstrapKey = "controller.quorum.bootstrap.servers";
     private const string VotersKey = "controller.quorum.voters";
 
@@ -93,7 +92,9 @@ public sealed class ControllerProbe(Cluster cluster)
         try
         {
             using var connection = await cluster.OpenAsync(address, Patience);
-            using var response = await connection.SendAsync(new DescribeClusterRequest { EndpointType = ControllerEndpoints });
+            using var response = await connection.SendAsync(
+                new DescribeClusterRequest { EndpointType = BrokerConnection.ControllerEndpoints }
+            );
             return new ControllerStatus(0, address, true)
             {
                 Controllers =

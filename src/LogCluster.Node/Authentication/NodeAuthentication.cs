@@ -134,15 +134,16 @@ public sealed class NodeAuthentication
     }
 
     /// <summary>
-    /// The address at which this process reaches a listener. With TLS it must be the advertised one, which the certificate names.
+    /// The address at which this process reaches a listener, and the one by which it names it. With TLS that must be the advertised one,
+    /// which the certificate has.
     /// </summary>
-    public PeerAddress ReachableAddressOf(string listener, PeerAddress bound)
+    public (PeerAddress Local, PeerAddress Named) OwnAddressOf(string listener, PeerAddress bound)
     {
         var local = bound.Host is "" or "::" or "0.0.0.0" ? bound with { Host = "127.0.0.1" } : bound;
         if (_listeners[listener]?.Tls is null)
-            return local;
+            return (local, local);
         var advertised = _node!.Configured(_node.Listeners.First(spec => spec.Name == listener));
-        return advertised.NamesHost ? advertised.Address : local with { Host = "localhost" };
+        return (local, advertised.NamesHost ? advertised.Address : local with { Host = "localhost" });
     }
 
     /// <param name="knownUser">The existing user whose password the client has tried.</param>

@@ -151,17 +151,22 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         LogConsoleLogin(audit, user, host);
     }
 
-    private ClusterAccess AccessTo((string Name, PeerAddress Address) listener, SaslLogin? login) =>
-        new(
-            _network,
-            TimeProvider.System,
-            "console",
-            [_node.Authentication.ReachableAddressOf(listener.Name, listener.Address)],
-            CallTimeout
-        )
+    private ClusterAccess AccessTo((string Name, PeerAddress Address) listener, SaslLogin? login)
+    {
+        var (local, named) = _node.Authentication.OwnAddressOf(listener.Name, listener.Address);
+        return new(_network, TimeProvider.System, "console", [named], CallTimeout)
         {
-            Dialer = _node.Authentication.AsClientOf(listener.Name, login).Over(_network),
+            Dialer = _node.Authentication.AsClientOf(listener.Name, login).Over(new Shortcut(_network, named, local)),
+            LocalBroker = _node.Self,
         };
+    }
+
+    /// <summary>Dials this node directly, below TLS, which still checks the certificate for the advertised name.</summary>
+    private sealed class Shortcut(IDialer network, PeerAddress named, PeerAddress local) : IDialer
+    {
+        public ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation) =>
+            network.ConnectAsync(peer == named ? local : peer, cancellation);
+    }
 
     [LoggerMessage(
         EventId = EventIds.ConsoleLogin,

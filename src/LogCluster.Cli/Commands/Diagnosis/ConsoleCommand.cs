@@ -49,7 +49,11 @@ internal static class ConsoleCommand
                         Addresses = [.. context.Cluster.Addresses.Union(brokers)],
                     },
                     context.Cluster.Timeout
-                )
+                ) with
+                {
+                    // The advertised addresses may lead to another cluster.
+                    ClusterId = cluster.ClusterId,
+                }
             );
             await using var server = new ConsoleServer(new(new("127.0.0.1", context.Get(port)), login), login, settings);
             var boundPort = await server.StartAsync();
