@@ -11,7 +11,21 @@ public static class UsualPartitions
     /// </summary>
     public static int[] Of(ReadOnlySpan<byte> key, int partitionCount)
     {
-        var (java, librdkafka) = (Partitioner.ForKey(key, partitionCount), (int)(Crc32.HashToUInt32(key) % partitionCount));
+        var (java, librdkafka) = (Of(key, partitionCount, UsualPartitioner.Murmur2), Of(key, partitionCount, UsualPartitioner.Crc32));
         return java == librdkafka ? [java] : [java, librdkafka];
     }
+
+    /// <summary>Where one of them puts a key.</summary>
+    public static int Of(ReadOnlySpan<byte> key, int partitionCount, UsualPartitioner partitioner) =>
+        partitioner == UsualPartitioner.Murmur2 ? Partitioner.ForKey(key, partitionCount) : (int)(Crc32.HashToUInt32(key) % partitionCount);
+}
+
+/// <summary>The hash by which a client library chooses the partition of a key.</summary>
+public enum UsualPartitioner
+{
+    /// <summary>The default of Java and kafkajs.</summary>
+    Murmur2,
+
+    /// <summary>The default of librdkafka.</summary>
+    Crc32,
 }

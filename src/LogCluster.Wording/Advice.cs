@@ -29,6 +29,7 @@ public static class Advice
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
                 AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
                 AdminFault.OriginUnconfirmed => $"{e.Message} Name each origin that you expect with --origin.",
+                AdminFault.KeyPartitionUnknown => $"{e.Message} Name the partition; logctl produce takes --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",

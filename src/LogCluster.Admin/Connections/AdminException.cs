@@ -36,6 +36,9 @@ public enum AdminFault
     /// <summary>Some dead letters do not name their origin, so a redrive needs a target.</summary>
     OriginUnknown,
     OriginUnconfirmed,
+
+    /// <summary>A record for a compacted topic needs a partition, because that of its key is not known.</summary>
+    KeyPartitionUnknown,
     UserExists,
     UserUnknown,
     AclUnknown,

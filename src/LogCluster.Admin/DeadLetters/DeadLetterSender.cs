@@ -15,6 +15,7 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
 
     private readonly Dictionary<string, TopicInfo> _topics = new(StringComparer.Ordinal);
     private readonly Dictionary<TopicPartition, PartitionProducer> _producers = [];
+    private readonly Dictionary<string, KeyPlacement> _placements = new(StringComparer.Ordinal);
     private ProducerIdentity? _identity;
 
     /// <summary>Chooses the partition for records without a key.</summary>
@@ -25,12 +26,29 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
     {
         _identity ??= await ProducerIdentity.RequestAsync(cluster);
         foreach (var name in letters.Select(targetOf).Where(name => !_topics.ContainsKey(name)))
+        {
             _topics[name] = await cluster.RequireTopicAsync(name);
+            _placements[name] = new(cluster, _topics[name]);
+        }
+
+        var (placed, unplaced) = (new List<(TopicPartition Target, DeadLetter Letter)>(), new List<RefusedLetter>());
+        foreach (var letter in letters)
+        {
+            try
+            {
+                placed.Add((await PartitionOfAsync(letter, _topics[targetOf(letter)]), letter));
+            }
+            catch (AdminException e) when (e.Fault == AdminFault.KeyPartitionUnknown)
+            {
+                unplaced.Add(new(letter.Record.Partition, letter.Record.Offset, e.Message));
+            }
+        }
+
         var refused = await Task.WhenAll(
-            letters.GroupBy(letter => PartitionOf(letter, _topics[targetOf(letter)])).Select(same => SendAsync(same.Key, [.. same]))
+            placed.GroupBy(one => one.Target, one => one.Letter).Select(same => SendAsync(same.Key, [.. same]))
         );
         _callCount++;
-        return [.. refused.SelectMany(some => some).OrderBy(letter => letter.Offset)];
+        return [.. refused.SelectMany(some => some).Concat(unplaced).OrderBy(letter => letter.Offset)];
     }
 
     public void Dispose()
@@ -89,12 +107,12 @@ internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
         );
     }
 
-    private TopicPartition PartitionOf(DeadLetter letter, TopicInfo topic)
+    private async ValueTask<TopicPartition> PartitionOfAsync(DeadLetter letter, TopicInfo topic)
     {
         if (topic.Name == letter.Topic && topic.Find(letter.Partition ?? -1) is { } origin)
             return new(topic.Name, origin.Partition);
         if (letter.Record.Key is { } key)
-            return new(topic.Name, Partitioner.ForKey(key, topic.Partitions.Count));
+            return new(topic.Name, await _placements[topic.Name].FindAsync(key, isTombstone: letter.Record.Value is null));
         var led = topic.Partitions.Where(partition => partition.Leader != NodeId.None).ToList();
         return new(topic.Name, led.Count == 0 ? 0 : led[_callCount % led.Count].Partition);
     }

@@ -21,6 +21,7 @@ public sealed class RecordProducer : IDisposable
     private readonly Queue<Task> _inFlight = new();
     private readonly TopicInfo _topic;
     private readonly List<int> _withLeader;
+    private readonly KeyPlacement _placement;
     private int _sticky;
 
     private RecordProducer(Cluster cluster, TopicInfo topic, ProducerSettings settings, ProducerIdentity? identity)
@@ -33,6 +34,7 @@ public sealed class RecordProducer : IDisposable
         ];
         _cluster = cluster;
         _topic = topic;
+        _placement = new(cluster, topic);
         _settings = settings;
         _identity = identity;
     }
@@ -47,12 +49,15 @@ public sealed class RecordProducer : IDisposable
         return new RecordProducer(cluster, topic, settings, identity);
     }
 
-    /// <summary>Adds a record to a batch. Without a partition the key chooses one; without a key the partitions take turns.</summary>
+    /// <summary>
+    /// Adds a record to a batch. Without a partition the key chooses one, and <see cref="KeyPlacement"/> may refuse that. Without a key the
+    /// partitions take turns.
+    /// </summary>
     public async ValueTask AppendAsync(int? partition, long timestampMs, byte[]? key, byte[]? value, IReadOnlyList<RecordHeader> headers)
     {
         var chosen = partition
             ?? (
-                key is not null ? Partitioner.ForKey(key, _topic.Partitions.Count)
+                key is not null ? await PartitionOfAsync(key, isTombstone: value is null)
                 : _withLeader.Count > 0 ? _withLeader[_sticky % _withLeader.Count]
                 : _sticky % _topic.Partitions.Count
             );
@@ -62,6 +67,11 @@ public sealed class RecordProducer : IDisposable
             await SendAsync(producer);
         producer.Append(timestampMs, key, value, headers);
     }
+
+    private ValueTask<int> PartitionOfAsync(byte[] key, bool isTombstone) =>
+        _settings.Partitioner is { } partitioner
+            ? new(UsualPartitions.Of(key, _topic.Partitions.Count, partitioner))
+            : _placement.FindAsync(key, isTombstone);
 
     private async Task SendAsync(PartitionProducer producer)
     {
@@ -101,6 +111,9 @@ public sealed record ProducerSettings
     /// The size of a batch before compression. A larger record gets a batch of its own. Half of what topics accept by default.
     /// </summary>
     public int BatchBytes { get; init; } = 512 << 10;
+
+    /// <summary>Chooses the partitions of keys; null follows the records of a compacted topic, and is murmur2 for other topics.</summary>
+    public UsualPartitioner? Partitioner { get; init; }
 
     /// <summary>Partitions whose leader does not respond and cannot be replaced. Records without a key go to others.</summary>
     public IReadOnlyCollection<int> Lost { get; init; } = [];

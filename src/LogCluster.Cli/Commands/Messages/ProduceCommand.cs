@@ -67,6 +67,7 @@ internal static class ProduceCommand
         {
             Codec = context.Get(options.Codec),
             Acks = context.Get(options.Acks) ?? ProducerSettings.AllReplicas,
+            Partitioner = context.Get(options.Partitioner) is { } name ? Enum.Parse<UsualPartitioner>(name, ignoreCase: true) : null,
             Lost = [.. targets.Except(reachable).Select(target => target.Partition)],
         };
         using var producer = await RecordProducer.CreateAsync(context.Cluster, topic, settings);
@@ -96,10 +97,14 @@ internal static class ProduceCommand
                     // The records before it arrive, so that the user knows where to go on.
                     await producer.FlushAsync();
                     throw new LogctlException(
-                        $"{(file == "-" ? "Line" : $"{file}, line")} {number} {e.Message}. "
-                            + $"The {written} {(written == 1 ? "record before it was" : "records before it were")} written."
+                        $"{LineOf(file, number)} {e.Message}. {WrittenBefore(written)}"
                             + (layout.KeySeparator is null ? "" : " Add --key-optional to write such lines without a key.")
                     );
+                }
+                catch (AdminException e) when (e.Fault == AdminFault.KeyPartitionUnknown)
+                {
+                    await producer.FlushAsync();
+                    throw new AdminException($"{LineOf(file, number)}: {e.Message} {WrittenBefore(written)}", e.Fault);
                 }
 
                 written++;
@@ -114,6 +119,11 @@ internal static class ProduceCommand
         else if (!Console.IsErrorRedirected)
             CommandContext.Errors.WriteLine(Receipt(topic.Name, producer.Produced));
     }
+
+    private static string LineOf(string file, long number) => $"{(file == "-" ? "Line" : $"{file}, line")} {number}";
+
+    private static string WrittenBefore(long count) =>
+        $"The {count} {(count == 1 ? "record before it was" : "records before it were")} written.";
 
     private static async IAsyncEnumerable<byte[]> ReadRecordsAsync(
         Stream input,
@@ -205,7 +215,14 @@ internal sealed class ProduceOptions
         Parameter.WithValue<string?>("--null", "TEXT", "Writes a key or value with exactly this text as null: a tombstone.");
 
     public Option<int?> Partition { get; } =
-        Parameter.WithValue<int?>("--partition", "N", "The partition. Default: chosen by the hash of the key, or in turn.", "-p");
+        Parameter.WithValue<int?>("--partition", "N", "The partition. Default: chosen by the key, or in turn.", "-p");
+
+    public Option<string?> Partitioner { get; } =
+        new Option<string?>("--partitioner")
+        {
+            Description =
+                "Places keys like Java (murmur2) or librdkafka (crc32). Default: murmur2, but a compacted topic is read to find them.",
+        }.AcceptOnlyFromAmong("murmur2", "crc32");
 
     public Option<string?> Timestamp { get; } =
         Parameter.WithValue<string?>("--timestamp", "TIME", "The timestamp of every record: ISO 8601, or ms since 1970. Default: now.");
@@ -220,7 +237,7 @@ internal sealed class ProduceOptions
     {
         command.Arguments.Add(Topic);
         Option[] input = [Files, Format, Base64, Whole, KeySeparator, KeyOptional];
-        Option[] record = [Key, Headers, NullText, Partition, Timestamp, Delay];
+        Option[] record = [Key, Headers, NullText, Partition, Partitioner, Timestamp, Delay];
         Array.ForEach([.. input, .. record, Codec, Acks, Report], command.Options.Add);
     }
 }

@@ -1,0 +1,109 @@
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Logs;
+
+/// <summary>
+/// Chooses the partition of a key in one topic. Compaction replaces or deletes a key only within its partition, and client libraries do not
+/// agree on that. So a compacted topic is read once: a key goes where it has a value, and a new key follows the partitioner of the others.
+/// Other topics get Java's partitioner. Used by one caller at a time.
+/// </summary>
+internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
+{
+    private const string PolicyKey = "cleanup.policy";
+
+    /// <summary>The reading ends after so many records, or so many bytes of them.</summary>
+    private const int ReadRecordsMax = 200_000;
+
+    private const long ReadBytesMax = 64 << 20;
+
+    private static readonly KeyHash Hash = new(0, 0);
+
+    /// <summary>The partitions in which the last record of a key has a value.</summary>
+    private readonly Dictionary<UInt128, int[]> _holders = [];
+
+    /// <summary>The partitioners that explain every value that was read. For an empty topic the first one counts.</summary>
+    private readonly List<UsualPartitioner> _fitting = [UsualPartitioner.Murmur2, UsualPartitioner.Crc32];
+
+    private Task<bool?>? _isCompacted;
+    private Task<Coverage>? _reading;
+
+    private enum Coverage
+    {
+        Whole,
+        Beginning,
+        Denied,
+    }
+
+    /// <summary>Throws <see cref="AdminException"/> with <see cref="AdminFault.KeyPartitionUnknown"/> instead of guessing.</summary>
+    public async ValueTask<int> FindAsync(byte[] key, bool isTombstone)
+    {
+        if (topic.Partitions.Count == 1)
+            return 0;
+        _isCompacted ??= IsCompactedAsync();
+        // A user who may only write does not see the policy. Then a tombstone is the only sign of compaction.
+        var isCompacted = await _isCompacted ?? isTombstone;
+        if (!isCompacted)
+            return Partitioner.ForKey(key, topic.Partitions.Count);
+
+        _reading ??= ReadAsync();
+        var coverage = await _reading;
+        return _holders.GetValueOrDefault(Hash.Compute(key), []) switch
+        {
+            [var only] => only,
+            [_, ..] several => throw Unknown($"this key is in the partitions {string.Join(" and ", several.Order())}"),
+            _ when coverage == Coverage.Denied => throw Unknown("you may not read where this key is"),
+            _ when coverage == Coverage.Beginning && isTombstone => throw Unknown("it is too large to search for this key"),
+            _ when _fitting is [var partitioner, ..] => UsualPartitions.Of(key, topic.Partitions.Count, partitioner),
+            _ => throw Unknown("this key was not found, and no usual partitioner explains where the others are"),
+        };
+    }
+
+    /// <summary>Null if the user may not see the settings of the topic.</summary>
+    private async Task<bool?> IsCompactedAsync()
+    {
+        var settings = await cluster
+            .CallAnyAsync(any => ConfigClient.ReadAllAsync(any, ResourceName.Topic(topic.Name), PolicyKey))
+            .IfAllowedAsync();
+        return settings?.Exists(setting =>
+            setting is { Name: PolicyKey, Value: { } policy } && policy.Contains("compact", StringComparison.Ordinal)
+        );
+    }
+
+    private async Task<Coverage> ReadAsync()
+    {
+        var (count, bytes) = (0, 0L);
+        try
+        {
+            var fetcher = await new RecordClient(cluster, new OffsetClient(cluster)).OpenAsync(topic.Ids, isCommittedOnly: false);
+            await foreach (var record in fetcher.ReadAsync(CancellationToken.None))
+            {
+                if (count == ReadRecordsMax || bytes >= ReadBytesMax)
+                    return Coverage.Beginning;
+                (count, bytes) = (count + 1, bytes + record.SizeBytes);
+                if (record.Key is { } key)
+                    Add(key, record.Partition.Partition, hasValue: record.Value is not null);
+            }
+
+            return Coverage.Whole;
+        }
+        catch (AdminException e) when (e.Error.IsDenial())
+        {
+            return Coverage.Denied;
+        }
+    }
+
+    private void Add(byte[] key, int partition, bool hasValue)
+    {
+        var hash = Hash.Compute(key);
+        var others = Array.FindAll(_holders.GetValueOrDefault(hash, []), holder => holder != partition);
+        _holders[hash] = hasValue ? [.. others, partition] : others;
+        // A tombstone may be one that has missed its key.
+        if (hasValue)
+            _fitting.RemoveAll(partitioner => UsualPartitions.Of(key, topic.Partitions.Count, partitioner) != partition);
+    }
+
+    private AdminException Unknown(string reason) =>
+        new($"In {topic.Name} a record replaces a key only within its partition, and {reason}.", AdminFault.KeyPartitionUnknown);
+}
