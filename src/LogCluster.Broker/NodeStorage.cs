@@ -8,6 +8,7 @@ using LogCluster.Node.Settings;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker;
@@ -70,10 +71,34 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     /// <param name="opening">Called before each log is opened.</param>
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
     {
+        CheckNeighbours(runtime.Disk, settings.DataDirectory);
         var storage = new NodeStorage(runtime, settings, opening);
         foreach (var (path, reason) in storage.Directories.Unopened)
             storage.LogDirectoryUnopened(path, reason);
         return storage;
+    }
+
+    /// <summary>
+    /// Without <c>log.dirs</c> the data is in ./data, and a service runs in the directory that its usual <c>log.dirs</c> names. So a
+    /// configuration that loses or gains that line would start an empty cluster right beside the data.
+    /// </summary>
+    private static void CheckNeighbours(IDisk disk, string directory)
+    {
+        const string DefaultName = "data";
+        bool IsFormatted(string? path) => path is not null && disk.FileExists(Path.Combine(path, MetaProperties.FileName));
+
+        if (IsFormatted(directory))
+            return;
+        string?[] neighbours =
+        [
+            Path.Combine(directory, DefaultName),
+            Path.GetFileName(directory) == DefaultName ? Path.GetDirectoryName(directory) : null,
+        ];
+        if (Array.Find(neighbours, IsFormatted) is { } former)
+            throw new IOException(
+                $"{former} has the data of a node, but this configuration would start an empty one in {directory}. "
+                    + $"Set log.dirs={former}, or move that data away."
+            );
     }
 
     /// <summary>

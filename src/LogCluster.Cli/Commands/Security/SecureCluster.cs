@@ -6,8 +6,13 @@ namespace LogCluster.Cli.Commands.Security;
 /// <summary>The files of a new cluster: mutual TLS between nodes, TLS and SCRAM for clients, and the authorizer.</summary>
 /// <param name="root">The absolute path under which the files name each other.</param>
 /// <param name="port">For clients; controllers have the next one, and brokers the one after it.</param>
-internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, int port)
+/// <param name="isForDebian">The files of a node name the places of the Debian package, whose service can use no others.</param>
+internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, int port, bool isForDebian)
 {
+    public const string DebianConfiguration = "/etc/logcluster";
+
+    private const string DebianData = "/var/lib/logcluster";
+
     private readonly string _password = NewPassword.Generate();
 
     public string Bootstrap => Addresses(hosts, port);
@@ -63,7 +68,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
         $"""
             node.id={id}
             process.roles=broker,controller
-            log.dirs={PathOf($"node-{id}/data")}
+            log.dirs={(isForDebian ? DebianData : PathOf($"node-{id}/data"))}
             controller.quorum.bootstrap.servers={Addresses(hosts, port + 1)}
             controller.quorum.auto.join.enable=true
             default.replication.factor={Math.Min(hosts.Count, 3)}
@@ -82,9 +87,9 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             listener.name.http.ssl.client.auth=requested
             sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512
             ssl.keystore.type=PEM
-            ssl.keystore.location={PathOf($"node-{id}/node.pem")}
+            ssl.keystore.location={PathOnNode($"node-{id}/node.pem")}
             ssl.truststore.type=PEM
-            ssl.truststore.location={PathOf("ca.pem")}
+            ssl.truststore.location={PathOnNode("ca.pem")}
 
             # All other users may do only what ACLs allow.
             authorizer.class.name={AccessPolicy.ClassName}
@@ -93,6 +98,8 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             # The first password of admin, salted and hashed. Only a new cluster reads it.
             logcluster.initial.scram.users={credentials}
             """;
+
+    private string PathOnNode(string name) => isForDebian ? $"{DebianConfiguration}/{Path.GetFileName(name)}" : PathOf(name);
 
     /// <summary>Returns the path of a file, escaped for a properties file, which Java reads as Latin-1.</summary>
     private string PathOf(string name) =>

@@ -17,6 +17,10 @@ internal static class SecurityCommand
         var port = Parameter
             .WithValue<int>("--port", "PORT", "For clients. The nodes use the next two among themselves.")
             .ByDefault(Bootstrap.DefaultPort);
+        var debian = new Option<bool>("--debian")
+        {
+            Description = "For the service of the Debian package: files in /etc/logcluster, and data in /var/lib/logcluster.",
+        };
         return new LogctlCommand(
             "init",
             "Makes a CA, certificates, the user admin, and the configuration of new nodes and their clients.",
@@ -27,12 +31,13 @@ internal static class SecurityCommand
             directory,
             hosts,
             port,
+            debian,
         }.WithChange(common, context =>
         {
             if (context.Get(port) is < 1 or > ushort.MaxValue - 2)
                 throw new WrongCommandLineException("--port must be between 1 and 65533.");
             var root = Path.GetFullPath(Path.Combine(".", context.Get(directory)));
-            var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port));
+            var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port), context.Get(debian));
             if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
                 throw new LogctlException($"{root} is not empty, and this command overwrites nothing. Name a new directory.");
             if (context.OnlyPreviews($"write the certificates and configuration of a new cluster to {root}"))
@@ -50,14 +55,26 @@ internal static class SecurityCommand
             CommandContext.Errors.WriteLine(
                 $"""
 
-                Each node needs ca.pem and its own directory, at the same path as here. Start the nodes, and use the cluster:
-                  logcluster {Path.Combine(root, "node-1/server.properties")}
+                {HowToStart(root, context.Get(debian))}
                   logctl -b {cluster.Bootstrap} --command-config {Path.Combine(root, "admin.properties")} health
                 """
             );
             return Task.CompletedTask;
         });
     }
+
+    private static string HowToStart(string root, bool isForDebian) =>
+        isForDebian
+            ? $"""
+                Give each node ca.pem and the files of its own directory. Start the nodes, and use the cluster:
+                  sudo install -g logcluster -m 640 -t {SecureCluster.DebianConfiguration} {root}/ca.pem {root}/node-1/*
+                  sudo systemctl enable --now logcluster
+                """
+            : $"""
+                The service of the Debian package cannot use these files: --debian writes others for it.
+                Each node needs ca.pem and its own directory, at the same path as here. Start the nodes, and use the cluster:
+                  logcluster {Path.Combine(root, "node-1/server.properties")}
+                """;
 
     private static string[] ParseHosts(string text)
     {
