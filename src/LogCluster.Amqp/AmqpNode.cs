@@ -10,6 +10,7 @@ using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -56,6 +57,17 @@ public sealed class AmqpNode : ILinkReceiver
 
     public ISessionProtocol Protocol { get; }
 
+    /// <inheritdoc cref="IQueueDeclarations.Version"/>
+    public long DeclarationsVersion => _gateway.Topology.Version;
+
+    /// <summary>Null while this node does not know the topology. A queue that no longer exists has no settings.</summary>
+    public QueueDeclaration? DeclarationOf(string queueId)
+    {
+        var hasLease = _gateway.Topology.HasLease;
+        var declaration = Uuid.TryParse(queueId, out var id) ? _gateway.Topology.DeclarationOf(id) : null;
+        return declaration ?? (hasLease ? new(MessageFormat.Published) : null);
+    }
+
     /// <summary>Follows the metadata, after the partitions have. One call at a time.</summary>
     /// <param name="touched">The topics that have changed since the last call.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -87,13 +99,16 @@ public sealed class AmqpNode : ILinkReceiver
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
         await ManagementApi.ServeAsync(await OpenGatewayAsync(), request);
 
-    /// <summary>Sends the clients to other nodes, and waits a moment for their channels to close.</summary>
+    /// <summary>
+    /// Sends the clients to other nodes, waits a moment for their channels to close, and has the queues store where they are.
+    /// </summary>
     public async Task DrainAsync()
     {
         _isDraining = true;
         _gateway.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
         for (var endMs = _node.MonotonicMs + DrainMsMax; _gateway.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
             await _node.PauseAsync(10);
+        await _owners.DrainAsync();
     }
 
     public Task StopAsync()
@@ -113,6 +128,9 @@ public sealed class AmqpNode : ILinkReceiver
                 break;
             case QueueInquiry inquiry:
                 _owners.Post(inquiry.Queue, inquiry.Partition, message);
+                break;
+            case QueueHandover handover:
+                _owners.Post(handover.Queue, handover.Partition, message);
                 break;
             case QueueRoom room:
                 _owners.Post(room.Queue, 0, message);

@@ -56,9 +56,9 @@ internal sealed partial class NodeReplicas : IDisposable
         var node = new PartEnvironment(self, config, Live, runtime, Partitions, Replication, probe, metrics);
         Groups = new NodeGroups(node);
         Transactions = new NodeTransactions(node, Groups.Coordinator);
-        Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds);
-        Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
         Amqp = new NodeAmqp(node);
+        Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds, declarations: Amqp);
+        Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
         _parts = [Groups, Transactions, Queues, Exchanges, Amqp, new NodeUpkeep(node, changed, Live)];
     }
 

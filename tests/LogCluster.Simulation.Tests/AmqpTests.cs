@@ -7,7 +7,7 @@ public sealed class AmqpTests(ITestOutputHelper output)
 {
     public static TheoryData<string> Mistakes => [.. AmqpScenario.Mistakes.Keys];
 
-    public static TheoryData<string> MistakesOfLimits => [.. LimitScenario.Mistakes.Keys];
+    public static TheoryData<string> MistakesOfLimits => [.. LimitScenario.Mistakes];
 
     [Theory]
     [MemberData(nameof(Mistakes))]

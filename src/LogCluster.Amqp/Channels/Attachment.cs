@@ -10,7 +10,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Amqp.Channels;
 
 /// <summary>
-/// The tie between a channel and the owner of one partition of a queue; see <see cref="QueueCore"/> for the other end. It begins a new
+/// The tie between a channel and the owner of one partition of a queue; see <see cref="QueueConsumers"/> for the other end. It begins a new
 /// epoch whenever its consumers change or messages may have been lost, and drops the reports of earlier epochs. So a change of the owner
 /// is only a pause for the client. The links call it on any thread, and all else runs on the strand.
 /// </summary>

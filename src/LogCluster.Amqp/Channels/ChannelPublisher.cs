@@ -157,7 +157,7 @@ internal sealed class ChannelPublisher
         FindKeys(method.Key, headers);
         if (exchange is not null)
         {
-            routed.IsDenied = _session.Topology.Route(exchange, _keys, method.Message.Properties, routed.Queues);
+            routed.IsDenied = _session.Topology.Route(exchange, _keys, method.Message.Properties, routed.Queues) is not null;
             return routed;
         }
 

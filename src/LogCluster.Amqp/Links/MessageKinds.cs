@@ -30,6 +30,7 @@ internal static class MessageKinds
         Kind<NodeSurvey>(),
         Kind<SurveyResult>(),
         Kind<DelayBacklog>(),
+        Kind<QueueHandover>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

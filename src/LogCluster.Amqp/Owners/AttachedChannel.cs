@@ -1,10 +1,11 @@
 using LogCluster.Core;
+using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Owners;
 
 /// <summary>A channel of any node, as the owner of a queue knows it.</summary>
-internal sealed class AttachedChannel(Uuid id, NodeId node)
+internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 {
     public Uuid Id => id;
 
@@ -14,9 +15,6 @@ internal sealed class AttachedChannel(Uuid id, NodeId node)
 
     /// <summary>All its updates up to this serial number are applied.</summary>
     public long Serial { get; set; }
-
-    /// <summary>The offsets that it has got and has not settled.</summary>
-    public HashSet<long> Held { get; } = [];
 
     public Dictionary<int, QueueConsumer> Consumers { get; } = [];
 

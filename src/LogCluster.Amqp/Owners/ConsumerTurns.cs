@@ -67,6 +67,14 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         return ((int)Math.Min(sum.Count, countMax), Math.Min(sum.Bytes, bytesMax));
     }
 
+    /// <summary>Corrects a charge, because a message had another size than was expected, or could not be sent.</summary>
+    public void Correct(QueueConsumer consumer, int count, long bytes)
+    {
+        consumer.Sent = (consumer.Sent.Count + count, consumer.Sent.Bytes + bytes);
+        if (consumer.HasCredit)
+            Line(consumer);
+    }
+
     /// <summary>Charges a message to the consumer whose turn it is; null if none has credit.</summary>
     public QueueConsumer? Next(int messageBytes)
     {

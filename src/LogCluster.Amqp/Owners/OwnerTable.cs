@@ -5,6 +5,7 @@ using LogCluster.Amqp.Stores;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Owners;
@@ -20,8 +21,10 @@ internal sealed class OwnerTable(
 {
     private const int FailurePauseMs = 100;
     private const int WatchIntervalMs = 1_000;
+    private const int HandoverMsMax = 2_000;
 
     private static readonly TimeSpan DescriptionTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<Uuid, Dictionary<int, QueueOwner>> _byQueue = [];
@@ -74,25 +77,16 @@ internal sealed class OwnerTable(
     /// <summary>The figures of these queues, from those owners on this node that respond in time.</summary>
     public async Task<List<SurveyResult.OwnerFacts>> DescribeAsync(List<Uuid> queues)
     {
-        var results = new List<TaskCompletionSource<SurveyResult.OwnerFacts?>>();
-        foreach (var queue in queues.Select(topology.FindQueue).OfType<AmqpQueue>())
-        {
-            for (var partition = 0; partition < queue.PartitionCount(node.Image); partition++)
-            {
-                var result = new TaskCompletionSource<SurveyResult.OwnerFacts?>(TaskCreationOptions.RunContinuationsAsynchronously);
-                if (Open(queue.Id, partition)?.TryDescribe(partition, result) == true)
-                    results.Add(result);
-            }
-        }
-
-        using var deadline = node.Time.CreateTimer(
-            _ => results.ForEach(result => result.TrySetResult(null)),
-            null,
-            DescriptionTimeout,
-            Timeout.InfiniteTimeSpan
-        );
-        return [.. (await results.Select(result => result.Task).InOrderAsync()).OfType<SurveyResult.OwnerFacts>()];
+        var owners =
+            from queue in queues.Select(topology.FindQueue).OfType<AmqpQueue>()
+            from partition in Enumerable.Range(0, queue.PartitionCount(node.Image))
+            select Open(queue.Id, partition);
+        var results = await AskAsync<SurveyResult.OwnerFacts?>(owners, (owner, result) => owner.TryDescribe(result), DescriptionTimeout);
+        return [.. results.OfType<SurveyResult.OwnerFacts>()];
     }
+
+    /// <summary>Has all owners store how far they have delivered, because the node stops. It waits for a moment at most.</summary>
+    public Task DrainAsync() => AskAsync<bool>(All, (owner, result) => owner.TryDrain(result), DrainTimeout);
 
     public void Stop(Uuid queue)
     {
@@ -126,20 +120,65 @@ internal sealed class OwnerTable(
         }
     }
 
+    /// <summary>An owner that does not respond in time has the default as its result.</summary>
+    private async Task<List<T?>> AskAsync<T>(
+        IEnumerable<QueueOwner?> owners,
+        Func<QueueOwner, TaskCompletionSource<T?>, bool> ask,
+        TimeSpan timeout
+    )
+    {
+        var results = new List<TaskCompletionSource<T?>>();
+        foreach (var owner in owners.OfType<QueueOwner>())
+        {
+            var result = new TaskCompletionSource<T?>(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (ask(owner, result))
+                results.Add(result);
+        }
+
+        using var deadline = node.Time.CreateTimer(
+            _ => results.ForEach(result => result.TrySetResult(default)),
+            null,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
+        return await results.Select(result => result.Task).InOrderAsync();
+    }
+
+    /// <summary>The next owner may not know yet that it is one. Without the marks it only flags a few messages too many.</summary>
+    private async Task HandOverAsync(AmqpQueue queue, int partition, MarksHandover marks)
+    {
+        var handover = new QueueHandover
+        {
+            Queue = queue.Id,
+            Partition = partition,
+            StateEpoch = marks.StateEpoch,
+            FirstSerial = marks.FirstSerial,
+            LastSerial = marks.LastSerial,
+            Marks = marks.Marks,
+        };
+        var endMs = node.MonotonicMs + HandoverMsMax;
+        for (var pauseMs = 5; node.MonotonicMs < endMs && !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
+        {
+            if (
+                topology.FindQueue(queue.Id) is null
+                || await links.CallAsync<QueueCounts>(queue.OwnerOf(partition, node), handover) is not null
+            )
+                return;
+            await node.PauseAsync(pauseMs);
+        }
+    }
+
     private IQueueStore? StoreOf(AmqpQueue queue, int partition)
     {
-        var priorityMax = new QueueArguments(queue.Arguments).PriorityMax;
         if (queue.IsInMemory)
-            return new MemoryStore(priorityMax, UserShares.UserOf(queue.Record.Owner), node);
+            return new MemoryStore(queue, topology, node);
         // The loops of a share partition stay on the context that starts them, which must not be the strand of a connection.
         var caller = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(node.Loop);
         try
         {
             var share = node.Queues.Partitions.Open(new(queue.Record.Resource, new(queue.Record.TopicId, partition)));
-            return share is null ? null
-                : priorityMax > 0 ? new PriorityStore(priorityMax, queue, share, node)
-                : new ShareStore(queue, share, node);
+            return share is null ? null : new TopicStore(queue, share, node);
         }
         finally
         {
@@ -167,6 +206,9 @@ internal sealed class OwnerTable(
                     _byQueue.Remove(queue.Id);
                 _endedCount++;
             }
+
+            if (owner.Handover is { } marks)
+                node.Spawn(() => HandOverAsync(queue, partition, marks));
         }
     }
 }

@@ -26,7 +26,7 @@ internal sealed class QueueMeter
         _newer = (monotonicMs, new long[_totals.Length]);
     }
 
-    public void Add(QueueEvent kind) => _totals[(int)kind]++;
+    public void Add(QueueEvent kind, int count) => _totals[(int)kind] += count;
 
     public void Sample(long monotonicMs)
     {

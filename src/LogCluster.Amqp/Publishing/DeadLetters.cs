@@ -1,6 +1,7 @@
 using System.Text;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Amqp.Publishing;
 
@@ -16,13 +17,13 @@ internal static class DeadLetters
     private const string Rejected = "rejected";
 
     /// <summary>The message as it goes to the dead-letter exchange of a queue.</summary>
-    public static AmqpMessage Compose(AmqpMessage message, ForwardReason reason, string queue, QueueTerms terms, long wallClockMs)
+    public static AmqpMessage Compose(AmqpMessage message, DeathReason reason, string queue, QueueTerms terms, long wallClockMs)
     {
         var word = reason switch
         {
-            ForwardReason.Expired => "expired",
-            ForwardReason.Overflow => "maxlen",
-            ForwardReason.DeliveryLimit => "delivery_limit",
+            DeathReason.Expired => "expired",
+            DeathReason.Overflow => "maxlen",
+            DeathReason.DeliveryLimit => "delivery_limit",
             _ => Rejected,
         };
         var history = HistoryOf(message);
@@ -96,16 +97,4 @@ internal static class DeadLetters
             excess -= largest.NameUtf8.Length + largest.Value.Length;
         return properties.WithHeaders(FieldTable.Of([.. bySize, .. added]));
     }
-}
-
-/// <summary>Why a message leaves its queue without an acknowledgement. The numbers are stored.</summary>
-internal enum ForwardReason : sbyte
-{
-    Rejected,
-    Expired,
-    Overflow,
-    DeliveryLimit,
-
-    /// <summary>It is in a delay queue.</summary>
-    Due,
 }

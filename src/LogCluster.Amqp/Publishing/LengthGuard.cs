@@ -1,6 +1,7 @@
 using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Publishing;
@@ -53,7 +54,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, No
     /// <summary>The nack waits for the dead letter, which holds the publisher back.</summary>
     private void DeadLetter(Publication refused, OnwardRoute route)
     {
-        var letter = route.Compose(refused.Message, ForwardReason.Overflow);
+        var letter = route.Compose(refused.Message, DeathReason.Overflow);
         refused.BeginPart();
         writers.Forward(letter, route.Find(letter).Targets, onDone: () => refused.EndPart(isTaken: false));
     }

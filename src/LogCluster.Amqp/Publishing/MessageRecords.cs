@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
 using LogCluster.Amqp.Topologies;
@@ -15,9 +14,6 @@ namespace LogCluster.Amqp.Publishing;
 /// </summary>
 internal static class MessageRecords
 {
-    private const string HeadHeader = "amqp.head";
-    private const string DueHeader = "amqp.due";
-
     /// <param name="headers">Room to work in.</param>
     public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
@@ -33,43 +29,17 @@ internal static class MessageRecords
         return new(KeyOf(message).ToMemory(), message.Body, [.. headers, .. origin]);
     }
 
-    /// <summary>The priority of a record's message, without a copy of its body.</summary>
-    public static int PriorityOf(in RecordView record) => FindPublished(record, body: [])?.Properties.Priority ?? 0;
-
     /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
     /// <param name="queue">The routing key of a record whose key cannot be one.</param>
     public static AmqpMessage ToMessage(in RecordView record, string queue)
     {
-        if (FindPublished(record, record.Value.Span) is { } published)
+        if (MessageFormat.FindPublished(record, record.Value.Span) is { } published)
             return published;
 
         var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
         var properties =
             record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
         return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
-    }
-
-    /// <summary>When a record of a delay queue is due, on the wall clock; 0 if it does not say.</summary>
-    public static long DueMsOf(in RecordView record)
-    {
-        foreach (var header in record.Headers)
-        {
-            if (Ascii.Equals(header.KeyUtf8, DueHeader) && long.TryParse(header.Value.Span, CultureInfo.InvariantCulture, out var dueMs))
-                return dueMs;
-        }
-
-        return 0;
-    }
-
-    private static AmqpMessage? FindPublished(in RecordView record, ReadOnlySpan<byte> body)
-    {
-        foreach (var header in record.Headers)
-        {
-            if (Ascii.Equals(header.KeyUtf8, HeadHeader) && AmqpMessage.TryJoin(header.Value.Span, body) is { } published)
-                return published;
-        }
-
-        return null;
     }
 
     private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
@@ -81,16 +51,16 @@ internal static class MessageRecords
         {
             var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
             headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
-            headers.Add(RecordHeader.OfText(DueHeader, $"{wallClockMs + delayMs}"));
+            headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
         }
 
         foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers.Fields)
         {
-            if (field is { IsTextOrBytes: true, Name: not HeadHeader and var name })
+            if (field is { IsTextOrBytes: true, Name: not MessageFormat.HeadHeader and var name })
                 headers.Add(new(name, field.Value));
         }
 
-        headers.Add(new(HeadHeader, message.Head));
+        headers.Add(new(MessageFormat.HeadHeader, message.Head));
     }
 
     /// <summary>Leaves out those that no frame could carry. Of several with one name the last counts, as in Kafka's clients.</summary>

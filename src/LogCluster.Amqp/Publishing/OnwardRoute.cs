@@ -2,6 +2,7 @@ using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 
@@ -21,8 +22,8 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, Topology
 
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : terms.DeadLetterExchange;
 
-    public AmqpMessage Compose(AmqpMessage message, ForwardReason reason) =>
-        reason == ForwardReason.Due
+    public AmqpMessage Compose(AmqpMessage message, DeathReason reason) =>
+        reason == DeathReason.Due
             ? DelayedExchanges.AsDue(message)
             : DeadLetters.Compose(message, reason, queue.Name, terms, node.Runtime.WallClockMs);
 
@@ -37,10 +38,10 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueTerms terms, Topology
             return (targets, null);
         if (
             entries is [AmqpExchange exchange]
-            && topology.Route(exchange, message.ListKeys(), message.Properties, targets)
+            && topology.Route(exchange, message.ListKeys(), message.Properties, targets) is { } closed
             && targets is []
         )
-            return (targets, $"the maker of their way from {exchange} may no longer use it");
+            return (targets, $"the maker of their way to {closed} may no longer use it");
         targets.AddRange(entries.OfType<AmqpQueue>());
         var circle = DeadLetters.QueuesOfCircle(message);
         targets.RemoveAll(target => circle.Contains(target.Name));

@@ -20,28 +20,11 @@ public record AmqpRules
     /// <summary>A change of the topology is confirmed only when every node that routes knows it.</summary>
     public bool WaitsForLeases { get; init; } = true;
 
-    /// <summary>A message stays for its whole TTL.</summary>
-    public bool WaitsForExpiry { get; init; } = true;
-
-    /// <summary>The property expiration counts, beside the TTL of the queue.</summary>
-    public bool AppliesMessageTtl { get; init; } = true;
-
-    /// <summary>A message may return as often as the delivery limit says, not once less.</summary>
-    public bool AllowsLastReturn { get; init; } = true;
-
-    /// <summary>A queue that drops its head keeps as many messages as its limit allows.</summary>
-    public bool DropsOnlySurplus { get; init; } = true;
-
     /// <summary>Each message of a batch uses up room in a queue that refuses publishes.</summary>
     public bool CountsBatchAgainstLength { get; init; } = true;
 
-    public bool OrdersByPriority { get; init; } = true;
-
     /// <summary>A delayed message waits in its delay queue for the last moments of its delay.</summary>
     public bool WaitsForDueTime { get; init; } = true;
-
-    /// <summary>A message that a former leader may have delivered has the flag redelivered.</summary>
-    public bool FlagsAfterFailOver { get; init; } = true;
 
     /// <summary>A new leader sends the dead letters again that were on their way.</summary>
     public bool RepeatsDeadLetters { get; init; } = true;

@@ -1,119 +1,145 @@
 using LogCluster.Amqp.Runtime;
+using LogCluster.Amqp.Topologies;
 using LogCluster.Amqp.Wire;
+using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
-using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Stores;
 
 /// <summary>
-/// A temporary queue. It may grow as large as the memory that it leaves free in the node's budget, so one whose consumer is stuck does not
-/// crowd out the others.
+/// A temporary queue: its window has all its messages, and nothing is stored. It may grow as large as the memory that it leaves free in the
+/// node's budget, so one whose consumer is stuck does not crowd out the others.
 /// </summary>
-internal sealed class MemoryStore(int priorityMax, Principal? user, AmqpContext node) : IQueueStore
+internal sealed class MemoryStore : IQueueStore, IQueueObserver
 {
-    private readonly MemoryCharge _memory = new(node.Budgets.AmqpTemporary);
-    private readonly Dictionary<long, StoredMessage> _messages = [];
-    private readonly PriorityOrder _order = new(priorityMax, new(), default);
-    private long _messageBytes;
-    private long _readyBodyBytes;
+    /// <summary>An empty queue frees the room of its collections if it has had more messages.</summary>
+    private const int KeptCapacity = 4_096;
+
+    private readonly AmqpQueue _queue;
+    private readonly TopologyCopy _topology;
+    private readonly AmqpContext _node;
+    private readonly Principal? _user;
+    private readonly MemoryCharge _memory;
+    private readonly DeliveryWindow _window;
+    private QueueDeclaration _declaration;
+    private long _topologyVersion = -1;
+    private int _peakCount;
+    private bool _isClosed;
+
+    public MemoryStore(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
+    {
+        (_queue, _topology, _node, _declaration) = (queue, topology, node, queue.Terms.Declaration);
+        _user = UserShares.UserOf(queue.Record.Owner);
+        _memory = new(node.Budgets.AmqpTemporary);
+        _window = new(ShareState.None with { StartOffset = 0 }, null, QueueSettings.Of(_declaration), node.Queues.Services.Rules, this);
+        LeaderEpoch = node.NewNumber();
+    }
 
     public bool IsClosed => false;
 
-    public long EndOffset => _order.EndOffset;
+    public long EndOffset => _window.NextOffset;
 
     public bool HadOwner => false;
 
-    public bool IsHeld => false;
-
     /// <summary>At random, because a store that replaces a failed one counts from 0 again.</summary>
-    public int LeaderEpoch { get; } = node.NewNumber();
+    public int LeaderEpoch { get; }
 
     public Task<bool> OpenAsync(Action wake) => Task.FromResult(true);
 
-    public OwnerNotes ReadNotes() => new();
-
-    public bool TryAppend(AmqpMessage message)
+    public T Drive<T>(Func<DeliveryWindow, T> commands)
     {
-        var freeBytes = node.Budgets.AmqpTemporary.FreeBytes - message.MemoryBytes;
-        if (_memory.Bytes > freeBytes || !node.TemporaryShares.HasRoom(user, freeBytes))
-            return false;
-        _messages.Add(_order.EndOffset, new(_order.EndOffset, IsRedelivered: false, node.Runtime.WallClockMs, message));
-        _order.Add(_order.EndOffset, message.Properties.Priority);
-        _readyBodyBytes += message.Body.Length;
-        Charge(message.MemoryBytes);
-        return true;
+        if (_topology.Version != _topologyVersion)
+            FollowTerms();
+        _window.Advance(_node.MonotonicMs, _node.Runtime.WallClockMs, (0, EndOffset));
+        var result = commands(_window);
+        Charge();
+        return result;
     }
 
-    public long CountReady() => _order.ReadyCount;
+    public bool Fill(DeliveryWindow window, FillRequest request) => false;
 
-    public (long Count, long Bytes)? Measure() => (CountReady(), _readyBodyBytes);
-
-    public void Take(int countMax, long bytesMax, List<StoredMessage> taken)
-    {
-        while (taken.Count < countMax && bytesMax > 0 && _order.Take() is var (offset, hasReturned))
-        {
-            taken.Add(_messages[offset] with { IsRedelivered = hasReturned });
-            bytesMax -= taken[^1].Message.Bytes.Length;
-            _readyBodyBytes -= taken[^1].Message.Body.Length;
-        }
-    }
+    public List<AmqpMessage?> Read(List<OpenRecord> records) => records.ConvertAll(MessageOf);
 
     public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) =>
-        offsets.Select(offset => (offset, (AmqpMessage?)_messages[offset].Message));
+        offsets.Select(offset => (offset, MessageOf(_window.Find(offset))));
 
-    public bool IsDone(long offset) => !_messages.ContainsKey(offset);
+    public int Append(List<ReadOnlyMemory<byte>> contents) => contents.TakeWhile(bytes => TryAppend(new(bytes))).Count();
 
-    public bool IsSame(long offset, int leaderEpoch) => leaderEpoch == LeaderEpoch && offset < _order.EndOffset;
+    public bool IsSame(long offset, int leaderEpoch) => leaderEpoch == LeaderEpoch && offset < EndOffset;
 
-    public void Claim(long offset)
+    public Task<bool> StoreAsync()
     {
-        if (_order.StateOf(offset) == RecordState.Available)
-            _readyBodyBytes -= _messages[offset].Message.Body.Length;
-        _order.Claim(offset);
+        _ = _window.TakeChanges(new());
+        return Task.FromResult(true);
     }
-
-    public void Settle(long offset, Settlement outcome)
-    {
-        if (!_messages.TryGetValue(offset, out var stored))
-            return;
-        Claim(offset);
-        _order.Settle(offset, outcome);
-        if (outcome.GoesBack())
-        {
-            _readyBodyBytes += stored.Message.Body.Length;
-            return;
-        }
-
-        _messages.Remove(offset);
-        Charge(-stored.Message.MemoryBytes);
-    }
-
-    public void Purge()
-    {
-        while (_order.Take() is var (offset, _))
-            Settle(offset, Settlement.Rejected);
-        _readyBodyBytes = 0;
-    }
-
-    public Task<bool> StoreAsync(OwnerNotes notes) => Task.FromResult(true);
 
     public long Maintain()
     {
-        const int KeptCapacity = 4_096;
-        if (_messages.Count == 0 && _messages.Capacity > KeptCapacity)
-            _messages.TrimExcess();
-        _order.Shrink();
+        if (_window.OpenCount == 0 && _peakCount > KeptCapacity)
+        {
+            _window.TrimExcess();
+            _peakCount = 0;
+        }
+
         return long.MaxValue;
     }
 
-    public void Close() => Charge(-_messageBytes);
+    public void TakeOver(MarksHandover handover) { }
 
-    private void Charge(long change)
+    public MarksHandover? Close()
     {
-        _messageBytes += change;
-        node.TemporaryShares.Add(user, change);
-        _memory.Set(_messageBytes == 0 ? 0 : _messageBytes + _order.MemoryBytes);
+        _isClosed = true;
+        Charge();
+        return null;
+    }
+
+    // The metrics of share groups do not count temporary queues.
+    void IQueueObserver.OnAccepted(int count) { }
+
+    void IQueueObserver.OnDead(DeathReason reason, bool hasDeadLetter) { }
+
+    void IQueueObserver.OnLost(LossReason reason, long count) { }
+
+    private static AmqpMessage? MessageOf(OpenRecord? record) => (record as MemoryRecord)?.Message;
+
+    private void FollowTerms()
+    {
+        _topologyVersion = _topology.Version;
+        if (_topology.TermsOf(_queue.Id)?.Declaration is { } declaration && declaration != _declaration)
+            (_declaration, _window.Settings) = (declaration, QueueSettings.Of(declaration));
+    }
+
+    private bool TryAppend(AmqpMessage message)
+    {
+        var freeBytes = _node.Budgets.AmqpTemporary.FreeBytes - message.MemoryBytes;
+        if (_memory.Bytes > freeBytes || !_node.TemporaryShares.HasRoom(_user, freeBytes))
+            return false;
+        var facts = new MessageFacts(_node.Runtime.WallClockMs)
+        {
+            TtlMs = message.Properties.TtlMs ?? long.MaxValue,
+            BodyBytes = message.Body.Length,
+            SizeBytes = message.Bytes.Length,
+            Priority = (byte)Math.Min(message.Properties.Priority, _window.Settings.Scan.PriorityMax),
+        };
+        _window.Admit(new MemoryRecord(EndOffset, facts, message));
+        _peakCount = Math.Max(_peakCount, _window.OpenCount);
+        Charge();
+        return true;
+    }
+
+    private void Charge()
+    {
+        var bytes = _isClosed ? 0 : _window.ContentBytes + _window.SizeBytes;
+        if (bytes == _memory.Bytes)
+            return;
+        _node.TemporaryShares.Add(_user, bytes - _memory.Bytes);
+        _memory.Set(bytes);
+    }
+
+    private sealed class MemoryRecord(long offset, MessageFacts facts, AmqpMessage message) : OpenRecord(offset, SourceBatch.None, facts)
+    {
+        public AmqpMessage Message => message;
     }
 }

@@ -1,6 +1,6 @@
 using LogCluster.Amqp.Publishing;
-using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Topologies;
+using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Queues;
@@ -9,7 +9,7 @@ using LogCluster.Records;
 namespace LogCluster.Amqp.Stores;
 
 /// <summary>Reads the log of a durable queue as messages. Not thread-safe.</summary>
-internal sealed class MessageLog(AmqpQueue queue, SharePartition share, AmqpRules rules)
+internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
 {
     private const int RunRecordsMax = 256;
 
@@ -17,66 +17,29 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share, AmqpRule
 
     private SourceBatch? _located;
 
-    public delegate void Visitor(in RecordView record);
-
-    /// <summary>Consumers may get the records below this offset.</summary>
-    public long EndOffset => share.Source.LastStableOffset;
-
-    /// <summary>Adds the messages of ascending records, up to about so many bytes.</summary>
-    /// <returns>How many records, from the first on, it has added or shown to be missing; 0 if the log cannot be read.</returns>
-    public int Read(List<OpenRecord> records, long bytesMax, List<StoredMessage> found)
+    /// <summary>Reads the messages of ascending records, up to about so many bytes. Null for one that the log has lost.</summary>
+    /// <returns>An entry for each record, from the first on, that it has got to; none if the log cannot be read.</returns>
+    public List<AmqpMessage?> Read(List<OpenRecord> records, long bytesMax)
     {
         if (share.Log.Read(records) is not { } data)
-            return 0;
+            return [];
         using var region = data.Region;
         using var copy = region is null ? null : new PooledBuffer(region.Length);
         region?.CopyTo(0, copy!.Span);
-        return Decode(copy is null ? data.Memory.Span : copy.Span, records, bytesMax, found);
+        return Decode(copy is null ? data.Memory.Span : copy.Span, records, bytesMax);
     }
 
     /// <summary>Reads offsets in any order, as far as the caller goes. Null for a missing one. Throws <see cref="IOException"/>.</summary>
-    public IEnumerable<(long Offset, StoredMessage? Stored)> Read(IReadOnlyList<long> offsets)
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets)
     {
         for (var next = 0; next < offsets.Count; )
         {
-            var (run, found) = (RunFrom(offsets, next), new List<StoredMessage>());
-            var end = next + (run.Count == 0 ? 1 : Read(run, MessageReadBytes, found));
-            if (end == next)
+            var messages = RunFrom(offsets, next) is [_, ..] run ? Read(run, MessageReadBytes) : [null];
+            if (messages.Count == 0)
                 throw Unreadable();
-            for (var i = 0; next < end; next++)
-                yield return (offsets[next], i < found.Count && found[i].Offset == offsets[next] ? found[i++] : null);
+            foreach (var message in messages)
+                yield return (offsets[next++], message);
         }
-    }
-
-    /// <summary>Visits some records that consumers may get, and returns the offset after them. Throws <see cref="IOException"/>.</summary>
-    public long Scan(long offset, Visitor visit)
-    {
-        var endOffset = EndOffset;
-        offset = Math.Max(offset, share.Source.Log.LogStartOffset);
-        if (offset >= endOffset)
-            return offset;
-        var read = share.Source.Reading.Read(offset, LeaderEpoch.None, MessageReadBytes, minOneBatch: true, true);
-        using var slice = read.Slice;
-        if (slice is null)
-            return read.Error == ErrorCode.None ? endOffset : throw Unreadable();
-        using var bytes = new PooledBuffer(slice.Length);
-        slice.CopyTo(0, bytes.Span);
-        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
-        {
-            if (!IsSound(batch, offset))
-                throw Unreadable();
-            var isVisible = !batch.Header.IsControl && !read.IsAborted(batch.Header);
-            using var records = new RecordReader(batch);
-            while (isVisible && records.MoveNext())
-            {
-                if (records.Current.Offset >= offset)
-                    visit(records.Current);
-            }
-
-            offset = batch.Header.NextOffset;
-        }
-
-        return offset;
     }
 
     /// <summary>The next offsets that one read can get. Empty if the first one is missing.</summary>
@@ -90,7 +53,7 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share, AmqpRule
             if (offset <= last?.Offset || Locate(offset) is not { } batch || (batch != last?.Batch && bytes >= MessageReadBytes))
                 break;
             bytes += batch == last?.Batch ? 0 : batch.SizeBytes;
-            run.Add(new(offset, batch));
+            run.Add(new(offset, batch, MessageFacts.Unknown));
         }
 
         return run;
@@ -114,37 +77,35 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share, AmqpRule
         return offset >= header.BaseOffset ? _located : null;
     }
 
-    private int Decode(ReadOnlySpan<byte> batches, List<OpenRecord> wanted, long bytesMax, List<StoredMessage> found)
+    private List<AmqpMessage?> Decode(ReadOnlySpan<byte> batches, List<OpenRecord> wanted, long bytesMax)
     {
-        var next = 0;
+        var found = new List<AmqpMessage?>(wanted.Count);
         foreach (var batch in new RecordBatchEnumerator(batches))
         {
-            if (!IsSound(batch, wanted[next].Offset))
-                return next;
+            if (!IsSound(batch, wanted[found.Count].Offset))
+                return found;
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {
                 var record = records.Current;
-                while (next < wanted.Count && wanted[next].Offset < record.Offset)
-                    next++;
-                if (next < wanted.Count && wanted[next].Offset == record.Offset)
+                while (found.Count < wanted.Count && wanted[found.Count].Offset < record.Offset)
+                    found.Add(null);
+                if (found.Count < wanted.Count && wanted[found.Count].Offset == record.Offset)
                 {
-                    var returnCount = wanted[next++].DeliveryCount;
-                    var isRedelivered = returnCount > 0 || (record.Offset < share.InheritedEndOffset && rules.FlagsAfterFailOver);
-                    var publishedMs = queue.IsDelayQueue ? MessageRecords.DueMsOf(record) : record.TimestampMs;
-                    found.Add(new(record.Offset, isRedelivered, publishedMs, MessageRecords.ToMessage(record, queue.Name), returnCount));
-                    bytesMax -= found[^1].Message.Bytes.Length;
+                    found.Add(MessageRecords.ToMessage(record, queue.Name));
+                    bytesMax -= found[^1]!.Value.Bytes.Length;
                 }
 
-                if (next == wanted.Count || bytesMax <= 0)
-                    return next;
+                if (found.Count == wanted.Count || bytesMax <= 0)
+                    return found;
             }
 
             if (records.Fault != RecordFault.None)
-                return next;
+                return found;
         }
 
-        return wanted.Count;
+        found.AddRange(new AmqpMessage?[wanted.Count - found.Count]);
+        return found;
     }
 
     private bool IsSound(in RecordBatchView batch, long offset)

@@ -4,113 +4,76 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Queues;
-using LogCluster.Protocol;
 using LogCluster.Storage;
 
 namespace LogCluster.Amqp.Stores;
 
-/// <summary>A durable queue: its messages are in a topic, and its state is that of a <see cref="SharePartition"/>.</summary>
-internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpContext node) : IQueueStore
+/// <summary>
+/// A durable queue: its messages are in a topic, and its window is that of the <see cref="SharePartition"/> of its group.
+/// </summary>
+internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpContext node) : IQueueStore, IOffsetWaiter
 {
-    /// <summary>Limits the time that one call reads in the log.</summary>
-    protected const int ScansPerCall = 4;
+    private readonly MessageLog _messages = new(queue, share);
+    private Action _wake = null!;
 
-    private MonitorWatch _records = null!;
-    private MonitorWatch _offers = null!;
-    private ReadyTally? _tally;
+    /// <summary>The wait for the next record.</summary>
+    private IDisposable? _watch;
+    private volatile bool _isWatching;
     private long _trimAtMs;
 
     public bool IsClosed => share.IsClosed;
-
-    public bool IsHeld => share.Group.Settings.IsHeld;
 
     public bool HadOwner => share.InheritedEndOffset >= 0;
 
     /// <summary>After a failed open: another load would fail too.</summary>
     public bool LacksState => !share.NeedsSuccessor;
 
-    public int LeaderEpoch { get; } = share.Source.Leadership.Epoch.Value;
-
-    public int PartitionIndex => share.Key.Partition.Partition;
+    public int LeaderEpoch => share.Epoch.Value;
 
     public long EndOffset => Log.LogEndOffset;
 
-    protected AmqpQueue Queue => queue;
-
-    protected SharePartition Share => share;
-
-    protected AmqpContext Node => node;
-
-    protected MessageLog Messages { get; } = new(queue, share, node.Rules);
-
-    protected Action Wake { get; private set; } = null!;
-
     private PartitionLog Log => share.Source.Log;
 
-    public virtual Task<bool> OpenAsync(Action wake)
+    public async Task<bool> OpenAsync(Action wake)
     {
-        Wake = wake;
-        _records = new(share.Source.HighWatermark, wake);
-        _offers = new(share.Offers, wake);
-        return share.WaitUntilLoadedAsync();
+        _wake = wake;
+        if (!await share.AttachConsumersAsync(wake))
+            return false;
+        if (Drive(window => window.Settings.Scan.PriorityMax) == 0)
+            return true;
+        // The most urgent message may be the last one, and channels may claim all that the former leader has committed.
+        var highWatermark = share.Source.HighWatermark;
+        while (highWatermark.Current < share.InheritedEndOffset && !IsClosed)
+            await highWatermark.WaitForAsync(share.InheritedEndOffset, TimeSpan.FromSeconds(1));
+        var endOffset = highWatermark.Current;
+        while (!IsClosed && Drive(window => window.NextSurvey(endOffset, counts: false) is not null && share.Fill(new(Count: 0))))
+            await Task.Yield();
+        return true;
     }
 
-    public OwnerNotes ReadNotes() =>
-        share.BorrowerNotes.IsEmpty ? new() : VersionPrefix.DecodeRecord<OwnerNotes>(share.BorrowerNotes, out _);
+    public T Drive<T>(Func<DeliveryWindow, T> commands) => share.Drive(commands);
 
-    /// <inheritdoc cref="SharePartition.SetUse"/>
-    public void SetUse(bool isConsumed, bool isForDelays) => share.SetUse((isConsumed, isForDelays));
-
-    public abstract long CountReady();
-
-    public (long Count, long Bytes)? Measure()
+    public bool Fill(DeliveryWindow window, FillRequest request)
     {
-        WatchRecords();
-        var endOffset = Messages.EndOffset;
-        _tally ??= new(Messages, share.StoredStartOffset, StateOf);
-        for (var i = 0; i < ScansPerCall && _tally.EndOffset < endOffset; i++)
-            _tally.ReadOn();
-        // Messages have left behind its back: by a purge, a late acknowledgement, or to a consumer of Kafka.
-        if (_tally.Ready.Count > CountReady())
-            _tally = null;
-        if (_tally?.EndOffset >= endOffset)
-            return _tally.Ready;
-        Wake();
-        return null;
+        // Behind a backlog a new record matters only if it may overtake, or make the queue too long.
+        if (window.AvailableCount <= request.Count || window.Settings is { Length: not null } or { Scan.PriorityMax: > 0 })
+            WatchRecords();
+        return share.Fill(request);
     }
 
-    public void Take(int countMax, long bytesMax, List<StoredMessage> taken)
-    {
-        WatchRecords();
-        _offers.Arm();
-        TakeNext(countMax, bytesMax, taken);
-        for (var i = 0; _tally is not null && i < taken.Count; i++)
-            _tally.OnTaken(taken[i]);
-    }
+    public List<AmqpMessage?> Read(List<OpenRecord> records) => _messages.Read(records, long.MaxValue);
 
-    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) =>
-        Messages.Read(offsets).Select(one => (one.Offset, one.Stored?.Message));
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) => _messages.Read(offsets);
 
-    public bool IsDone(long offset) => offset >= Log.LogEndOffset || StateOf(offset) == RecordState.Done;
+    public int Append(List<ReadOnlyMemory<byte>> contents) => 0;
 
     public bool IsSame(long offset, int leaderEpoch) =>
         leaderEpoch == LeaderEpoch || (Log.LeaderEpochs.EndOffsetFor(new(leaderEpoch), Log.LogEndOffset) is { } end && offset < end.Offset);
 
-    public abstract void Claim(long offset);
+    public async Task<bool> StoreAsync() => await share.StoreAsync() == ErrorCode.None;
 
-    public virtual void Settle(long offset, Settlement outcome) => _tally?.OnSettled(offset, outcome);
-
-    public virtual void Purge() => _tally = null;
-
-    public virtual async Task<bool> StoreAsync(OwnerNotes notes)
+    public long Maintain()
     {
-        share.SetBorrowerNotes(notes is { Letters: [], Cursors: [] } ? [] : VersionPrefix.Encode(notes));
-        return await share.StoreAsync() == ErrorCode.None;
-    }
-
-    public virtual long Maintain()
-    {
-        _offers.Arm();
         if (!queue.Record.OwnsTopic)
             return long.MaxValue;
         if (node.MonotonicMs >= _trimAtMs)
@@ -121,21 +84,30 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
         return Log.LogStartOffset < Log.LogEndOffset ? _trimAtMs : long.MaxValue;
     }
 
-    public virtual void Close()
+    public void TakeOver(MarksHandover handover) => share.TakeOver(handover);
+
+    public MarksHandover? Close()
     {
-        _records.Stop();
-        _offers.Stop();
-        // Its successor has no loans, and marks their records as redelivered.
+        _watch?.Dispose();
+        // The holders in its window end with this owner.
         share.Close();
+        return share.Handover();
     }
 
-    protected abstract void TakeNext(int countMax, long bytesMax, List<StoredMessage> taken);
+    void IOffsetWaiter.Signal(WaitOutcome outcome)
+    {
+        _isWatching = false;
+        _wake();
+    }
 
-    /// <summary>A message that waits is available, and one that is out is lent.</summary>
-    protected abstract RecordState StateOf(long offset);
-
-    /// <summary>Wakes the owner at the next record.</summary>
-    protected void WatchRecords() => _records.Arm();
+    /// <summary>Wakes the owner once, at the next record.</summary>
+    private void WatchRecords()
+    {
+        if (_isWatching)
+            return;
+        _isWatching = true;
+        _watch = share.Source.HighWatermark.Register(share.Source.HighWatermark.Current + 1, this);
+    }
 
     /// <summary>Deletes the records that are done, and that Kafka's clients have had their time to read.</summary>
     private void Trim()
@@ -148,28 +120,5 @@ internal abstract class TopicStore(AmqpQueue queue, SharePartition share, AmqpCo
         var firstKept = Log.FindByTimestamp(Math.Max(0, node.Runtime.WallClockMs - keepMs))?.Offset ?? doneBelow;
         if (firstKept > Log.LogStartOffset)
             _ = share.Source.DeleteBelow(Math.Min(doneBelow, firstKept));
-    }
-
-    /// <summary>Wakes once when a monitor advances or closes after it was armed.</summary>
-    private sealed class MonitorWatch(OffsetMonitor monitor, Action wake) : IOffsetWaiter
-    {
-        private IDisposable? _registration;
-        private volatile bool _isArmed;
-
-        public void Arm()
-        {
-            if (_isArmed)
-                return;
-            _isArmed = true;
-            _registration = monitor.Register(monitor.Current + 1, this);
-        }
-
-        public void Signal(WaitOutcome outcome)
-        {
-            _isArmed = false;
-            wake();
-        }
-
-        public void Stop() => _registration?.Dispose();
     }
 }

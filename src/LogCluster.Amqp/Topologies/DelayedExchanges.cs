@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
 
 namespace LogCluster.Amqp.Topologies;
 
@@ -25,6 +26,15 @@ internal static class DelayedExchanges
     public const int LeadMsMax = 20;
 
     private const string Header = "x-delay";
+
+    /// <summary>That of a delay queue.</summary>
+    public static QueueDeclaration Declaration { get; } = new(MessageFormat.Delayed) { RoutesDeadLetters = true, ForwardsAll = true };
+
+    /// <summary>
+    /// How long a message must still wait in the delay queue. A longer time comes from a wrong clock, and does not count.
+    /// </summary>
+    public static long RestMsOf(long dueMs, long wallClockMs) =>
+        dueMs > wallClockMs && dueMs - wallClockMs <= LeadMsMax ? dueMs - wallClockMs : 0;
 
     /// <summary>No client can declare it, since its prefix is reserved.</summary>
     public static string QueueNameOf(string exchange) => $"amq.delayed.{exchange}";

@@ -19,6 +19,7 @@ namespace LogCluster.Amqp.Topologies;
 /// </summary>
 internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, LeaderRouter router)
 {
+    private const string FlushKey = "flush.policy";
     private const int PlacementRetryMs = 500;
 
     public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
@@ -27,6 +28,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     {
         if (await node.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
             return null;
+        await MakeStatesDurableAsync();
         if (
             queue.Record.OwnsTopic
             && FindOwnTopic(queue) is null
@@ -48,6 +50,18 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         }
 
         return OwnsGroup(queue) ? await TryChangeGroupAsync(queue, GroupStep.Create) : null;
+    }
+
+    /// <summary>
+    /// Has the share states flushed like the messages, unless the operator has chosen a policy for them. Otherwise a loss of power could
+    /// take a delivery mark, and messages would come again without the flag redelivered. False if it must be repeated.
+    /// </summary>
+    public async Task<bool> MakeStatesDurableAsync()
+    {
+        var states = ConfigResource.Topic(InternalTopic.ShareState.Name);
+        if (node.Image.FindTopic(states.Name) is null || node.Image.ConfigsOf(states).ContainsKey(FlushKey))
+            return true;
+        return !(await AlterAsync(states, FlushKey, "group")).IsRetriable();
     }
 
     public async Task<bool> TryDeleteAsync(AmqpQueue queue)
@@ -185,25 +199,28 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private List<TopicImage> OwnTopics(AmqpQueue queue) =>
         [.. new[] { queue.IsDelayQueue ? queue.FindInlet(node.Image) : null, FindOwnTopic(queue) }.OfType<TopicImage>()];
 
-    private async Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id)
+    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => AlterAsync(GroupOf(queue), QueueResources.IdKey, id);
+
+    /// <param name="value">Null removes the setting.</param>
+    private async Task<ErrorCode> AlterAsync(ConfigResource resource, string key, string? value)
     {
         const sbyte Set = 0;
         const sbyte Delete = 1;
-        var group = new IncrementalAlterConfigsRequest.AlterConfigsResource
+        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
         {
-            ResourceType = ConfigResource.GroupType,
-            ResourceName = queue.Record.Resource,
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
             Configs =
             [
                 new()
                 {
-                    Name = QueueResources.IdKey,
-                    ConfigOperation = id is null ? Delete : Set,
-                    Value = id,
+                    Name = key,
+                    ConfigOperation = value is null ? Delete : Set,
+                    Value = value,
                 },
             ],
         };
-        return (await node.Controller.AlterConfigsAsync(new() { Resources = [group] })).Responses[0].ErrorCode;
+        return (await node.Controller.AlterConfigsAsync(new() { Resources = [change] })).Responses[0].ErrorCode;
     }
 
     private TopicImage? FindOwnTopic(AmqpQueue queue)

@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.Amqp.Topologies;
@@ -27,19 +28,33 @@ internal sealed class QueueTerms
     {
         var arguments = new QueueArguments(new(queue.Arguments));
         ExpiresMs = Limit(ExpiresKey);
-        MessageTtlMs = Limit(TtlKey);
         ConsumerTimeoutMs = Limit(ConsumerTimeoutKey);
-        LengthMax = arguments.Topic is null ? Limit(LengthKey) : null;
-        BytesMax = arguments.Topic is null ? Limit(BytesKey) : null;
-        Overflow = (LengthMax ?? BytesMax) is null ? Overflow.None : OverflowOf(First(OverflowKey)?.Text) ?? Overflow.DropHead;
-        CountsDeliveries = arguments.IsQuorum;
-        if (CountsDeliveries)
-            DeliveryLimit = First(DeliveryLimitKey) is null ? DefaultDeliveryLimit : Limit(DeliveryLimitKey);
+        var (lengthMax, bytesMax) = arguments.Topic is null ? (Limit(LengthKey), Limit(BytesKey)) : default;
+        Overflow = (lengthMax ?? bytesMax) is null ? Overflow.None : OverflowOf(First(OverflowKey)?.Text) ?? Overflow.DropHead;
         DeadLetterExchange = First(ExchangeKey)?.Text;
         DeadLetterKey = First(RoutingKey)?.Text;
         // Through the default exchange and without a key, publishers choose the queue. An administrator's rights would reach every one.
         var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
+        Declaration =
+            queue.DelayedExchange.Length > 0
+                ? DelayedExchanges.Declaration
+                : new(MessageFormat.Published)
+                {
+                    PriorityMax = arguments.PriorityMax,
+                    TtlMs = Limit(TtlKey),
+                    // RabbitMQ limits the returns, and the first delivery is none.
+                    DeliveryLimit =
+                        arguments.IsQuorum && First(DeliveryLimitKey) is not null
+                            ? (int)Math.Min(Limit(DeliveryLimitKey) ?? int.MaxValue, int.MaxValue - 1) + 1
+                            : null,
+                    DefaultDeliveryLimit = arguments.IsQuorum ? DefaultDeliveryLimit + 1 : null,
+                    Length =
+                        Overflow == Overflow.None
+                            ? null
+                            : new(lengthMax ?? long.MaxValue, bytesMax ?? long.MaxValue, DropsHead: Overflow == Overflow.DropHead),
+                    RoutesDeadLetters = DeadLetterExchange is not null,
+                };
 
         Field? Argument(string key) => arguments.Table.Find($"x-{key}");
 
@@ -55,23 +70,13 @@ internal sealed class QueueTerms
     /// <summary>The queue is deleted when it was not used for so long.</summary>
     public long? ExpiresMs { get; }
 
-    public long? MessageTtlMs { get; }
+    /// <summary>The settings by which the core of the queue decides.</summary>
+    public QueueDeclaration Declaration { get; }
 
     /// <summary>A channel that holds a message for longer is closed.</summary>
     public long? ConsumerTimeoutMs { get; }
 
-    /// <summary>Limits the messages that wait for a consumer.</summary>
-    public long? LengthMax { get; }
-
-    /// <summary>Limits the bodies of those messages.</summary>
-    public long? BytesMax { get; }
-
     public Overflow Overflow { get; }
-
-    public bool CountsDeliveries { get; }
-
-    /// <summary>A message may return so many times.</summary>
-    public long? DeliveryLimit { get; }
 
     /// <summary>Null if dead messages are dropped; empty for the default exchange.</summary>
     public string? DeadLetterExchange { get; }
@@ -97,10 +102,6 @@ internal sealed class QueueTerms
                 "it must be a string of at most 255 bytes",
             _ => null,
         };
-
-    /// <summary>How much more may wait in a queue. Negative above a limit.</summary>
-    public (long Count, long Bytes) RoomAt((long Count, long Bytes) ready) =>
-        ((LengthMax ?? long.MaxValue) - ready.Count, (BytesMax ?? long.MaxValue) - ready.Bytes);
 
     private static Overflow? OverflowOf(string? name) =>
         name switch

@@ -100,13 +100,19 @@ internal sealed class Topology
     }
 
     /// <summary>Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end.</summary>
-    /// <returns>Whether a way was closed because its maker has lost a right.</returns>
-    public bool Route(AmqpExchange first, List<string> keys, MessageProperties properties, Authorizer authorizer, List<AmqpQueue> queues)
+    /// <returns>A target whose way was closed because its maker has lost a right; null if there was none.</returns>
+    public Destination? Route(
+        AmqpExchange first,
+        List<string> keys,
+        MessageProperties properties,
+        Authorizer authorizer,
+        List<AmqpQueue> queues
+    )
     {
         HashSet<Destination> visited = [first];
         List<AmqpExchange> exchanges = [first];
         List<AmqpBinding> matches = [];
-        var isDenied = false;
+        Destination? denied = null;
         for (var i = 0; i < exchanges.Count; i++)
         {
             var exchange = exchanges[i];
@@ -126,7 +132,7 @@ internal sealed class Topology
                 TryVisit(exchange, FindExchange(exchange.VirtualHost, alternate), exchange.Owner);
         }
 
-        return isDenied;
+        return denied;
 
         bool TryVisit(AmqpExchange source, Destination? target, RouteOwner owner)
         {
@@ -134,7 +140,7 @@ internal sealed class Topology
                 return false;
             if (!owner.MayRoute(authorizer, source, target))
             {
-                isDenied = true;
+                denied = target;
                 return false;
             }
 

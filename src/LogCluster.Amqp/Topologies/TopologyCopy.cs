@@ -4,6 +4,7 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -28,6 +29,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
     private Topology _state = new();
     private long _seenOffset;
+    private long _version;
     private (Topology?, long) _announcedPolicies;
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
@@ -48,6 +50,9 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
 
     /// <summary>The copy shows no record from this offset on.</summary>
     public long SeenOffset => Volatile.Read(ref _seenOffset);
+
+    /// <summary>Rises after each change of the copy, and when it gets a lease after having none.</summary>
+    public long Version => Volatile.Read(ref _version);
 
     public List<AmqpPolicy> Policies
     {
@@ -105,6 +110,13 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
             return IfReady(_state.Find(queue))?.Terms;
     }
 
+    /// <summary>The declaration of a queue in any phase; null if the copy lacks it.</summary>
+    public QueueDeclaration? DeclarationOf(Uuid queue)
+    {
+        lock (_lock)
+            return (_state.Find(queue) as AmqpQueue)?.Terms.Declaration;
+    }
+
     /// <summary>The topic with the pending messages of an exchange; null unless it delays.</summary>
     public string? DelayTopicOf(AmqpExchange exchange)
     {
@@ -131,10 +143,12 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     }
 
     /// <inheritdoc cref="Topology.Route"/>
-    public bool Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
+    public Destination? Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
     {
         lock (_lock)
-            return _state.Find(exchange.Id) is AmqpExchange current && _state.Route(current, keys, properties, node.Authorizer, queues);
+            return _state.Find(exchange.Id) is AmqpExchange current
+                ? _state.Route(current, keys, properties, node.Authorizer, queues)
+                : null;
     }
 
     /// <summary>Makes one attempt at a change. After a result, this copy has the change. After null, the caller may repeat it.</summary>
@@ -174,15 +188,20 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
                 break;
             Volatile.Write(ref _seenOffset, response.NextOffset);
             Apply(response.Batches.Span, state);
+            if (response.NextOffset != offset)
+                Interlocked.Increment(ref _version);
             offset = response.NextOffset;
             heardMs = askedMs;
             if (offset < response.EndOffset)
                 continue;
+            var isNews = !HasLease || state != _state;
             Use(state);
+            Volatile.Write(ref _leaseStartMs, askedMs);
+            if (isNews)
+                Interlocked.Increment(ref _version);
             if (_announcedPolicies != (state, state.PolicyChanges))
                 onTermsChanged();
             _announcedPolicies = (state, state.PolicyChanges);
-            Volatile.Write(ref _leaseStartMs, askedMs);
             _applied.Advance(offset);
         }
 

@@ -116,7 +116,21 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
                 )
             )
             .InOrderAsync();
-        return await ChangeAsync(_ => null, _ => null) is not null && due.Count == 0;
+        return await ChangeAsync(_ => null, _ => null) is not null && await TryUpgradeStatesAsync() && due.Count == 0;
+    }
+
+    /// <summary>An older release has made its queues without durable states.</summary>
+    private async Task<bool> TryUpgradeStatesAsync()
+    {
+        try
+        {
+            var queue = await RunAsync(machine => machine.State.Queues.FirstOrDefault(queue => !queue.IsInMemory));
+            return queue is null || await _provisioner.MakeStatesDurableAsync();
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return false;
+        }
     }
 
     /// <summary>Runs a command, and then all that follows from it. Null if that takes too long, or the leadership ends.</summary>

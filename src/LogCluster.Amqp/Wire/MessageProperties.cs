@@ -10,6 +10,8 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     /// <summary>The limit at a publish. It leaves room for the address of direct replies.</summary>
     public const int BytesMax = FrameRoomBytes - 100;
 
+    public const int TtlAndPriorityFlags = (1 << ExpirationBit) | (1 << PriorityBit);
+
     /// <summary>They must fit into one frame, behind class, weight and size.</summary>
     private const int FrameRoomBytes = AmqpFraming.FrameBytesMax - AmqpFraming.OverheadBytes - 12;
 

@@ -3,6 +3,7 @@ using LogCluster.Amqp.Management;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -13,7 +14,7 @@ namespace LogCluster.Broker.Parts;
 /// <summary>
 /// The AMQP part of a node. It is built only when this broker has an AMQP listener, or the cluster has an AMQP topology. Thread-safe.
 /// </summary>
-internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
+internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarations, IDisposable
 {
     /// <summary>A peer takes a frame of a link without waiting for anything.</summary>
     private static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(3);
@@ -25,6 +26,15 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
     private volatile AmqpNode? _built;
 
     public AmqpRules Rules => node.Probe.Amqp;
+
+    long IQueueDeclarations.Version => _built?.DeclarationsVersion ?? -1;
+
+    bool IQueueDeclarations.IsDeclared(string groupId) => QueueIdOf(groupId) is not null;
+
+    bool IQueueDeclarations.OwnsTopic(string topic) =>
+        QueueResources.QueueIdOf(ConfigResource.Topic(topic), node.Replication.Image) is not null;
+
+    QueueDeclaration? IQueueDeclarations.Find(string groupId) => QueueIdOf(groupId) is { } id ? _built?.DeclarationOf(id) : null;
 
     /// <summary>The services of the broker exist now.</summary>
     /// <param name="createContext">Gets the router for published messages.</param>
@@ -81,6 +91,12 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IDisposable
             _createContext = null;
         _routers.ForEach(router => router.Dispose());
     }
+
+    /// <summary>Without a topology there is no queue, whatever a setting says.</summary>
+    private string? QueueIdOf(string groupId) =>
+        node.Replication.Image is var image && image.FindTopic(InternalTopic.AmqpTopology.Name) is not null
+            ? QueueResources.QueueIdOf(new(ConfigResource.GroupType, groupId), image)
+            : null;
 
     private AmqpNode Require()
     {

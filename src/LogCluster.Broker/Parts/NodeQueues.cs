@@ -30,7 +30,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
     private readonly CoordinatorLeadership _leadership;
     private readonly QueueStarter _starter;
 
-    public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds)
+    public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds, IQueueDeclarations declarations)
         : base(InternalTopic.ShareState, node.Self, node.Replication, node.Runtime.Failures)
     {
         var runtime = node.Runtime;
@@ -49,6 +49,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
             new(groups, states),
             producer,
             _router,
+            declarations,
             node.Probe.Queues
         );
         var queues = new SharePartitionTable(node.Partitions, services);

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -16,13 +17,19 @@ namespace LogCluster.KafkaApi.Configs;
 /// AlterConfigs 0-2 (KIP-133): replaces all values of a resource, and removes those that the request does not name. It does not know
 /// loggers.
 /// </summary>
-public sealed class AlterConfigsHandler(ControllerClient controller, NodeConfig config, NodeId self, bool isController)
+public sealed class AlterConfigsHandler(
+    ControllerClient controller,
+    NodeConfig config,
+    IQueueDeclarations queues,
+    NodeId self,
+    bool isController
+)
     : ConfigHandler<
         AlterConfigsRequest,
         AlterConfigsResponse,
         AlterConfigsRequest.AlterConfigsResource,
         AlterConfigsResponse.AlterConfigsResourceResponse
-    >(controller, config, self, isController, knowsLoggers: false)
+    >(controller, config, queues, self, isController, knowsLoggers: false)
 {
     protected override List<AlterConfigsRequest.AlterConfigsResource> ResourcesOf(AlterConfigsRequest request) => request.Resources;
 
@@ -64,6 +71,7 @@ public sealed class IncrementalAlterConfigsHandler(
     ControllerClient controller,
     NodeConfig config,
     NodeLogging logging,
+    IQueueDeclarations queues,
     NodeId self,
     bool isController
 )
@@ -72,7 +80,7 @@ public sealed class IncrementalAlterConfigsHandler(
         IncrementalAlterConfigsResponse,
         IncrementalAlterConfigsRequest.AlterConfigsResource,
         IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
-    >(controller, config, self, isController, knowsLoggers: true)
+    >(controller, config, queues, self, isController, knowsLoggers: true)
 {
     protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) =>
         request.Resources;
@@ -160,6 +168,7 @@ public readonly record struct RequestedChange(
 public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     ControllerClient controller,
     NodeConfig config,
+    IQueueDeclarations queues,
     NodeId self,
     bool isController,
     bool knowsLoggers
@@ -273,13 +282,14 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
 
         return type switch
         {
+            ConfigResource.GroupType => queues.Find(name)?.FaultOfGroupKeys(change.Written),
             ConfigResource.BrokerLoggerType => NodeResources.FaultOf(name, self, "Unexpected node id. Expected {0}, but received {1}"),
             ConfigResource.BrokerType when name.Length > 0 && !isController => NodeResources.FaultOf(
                 name,
                 self,
                 "Unexpected broker id, expected {0}, but received {1}"
             ),
-            ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType or ConfigResource.GroupType => null,
+            ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType => null,
             _ => UnknownType(type),
         };
     }

@@ -2,6 +2,7 @@ using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Routing;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -169,7 +170,7 @@ internal sealed class Exchange
     }
 
     /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
-    public void OnReplicated() => _steps.OnReplicated();
+    public void OnReplicated() => _steps.OnReplicated(_steps.RunCount);
 
     /// <summary>Ends its shippers, and returns its memory.</summary>
     public void Close()

@@ -1,5 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Routing;
+using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
 using LogCluster.Protocol;
 using LogCluster.Rules;

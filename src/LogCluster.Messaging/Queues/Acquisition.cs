@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>The lock of a member on the records of one response.</summary>
-public sealed class Acquisition(string memberId, long endMs)
+public sealed class Acquisition(string memberId, long endMs) : Holder
 {
     public string MemberId => memberId;
 
@@ -31,7 +31,7 @@ public sealed class Acquisition(string memberId, long endMs)
     /// <summary>The acquired offsets, as a response lists them.</summary>
     public List<ShareFetchResponse.AcquiredRecords> Ranges { get; } = [];
 
-    public void Add(OpenRecord record)
+    internal void Add(OpenRecord record)
     {
         record.Holder = this;
         Records.Add(record);

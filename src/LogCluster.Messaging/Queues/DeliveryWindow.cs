@@ -5,624 +5,547 @@ using LogCluster.Protocol;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>
-/// The pure core of a share partition (KIP-932): it decides which member gets which record, and when a record is given up. It holds the
-/// open records between the start offset and the next offset to read from the log. Records that are done take no room, so one that waits
-/// does not hold up the others. It collects each change that must survive a fail-over; timers do not. An attempt counts only
-/// when the member fails it, never when the broker does. Not thread-safe.
+/// The pure core of one partition of a queue. It knows the state of each record, and alone decides which is next, who holds it, and when
+/// it is given up: by expiry, the delivery limit, or the length of the queue. Commands and the time go in, and changes to store come out.
+/// <para>
+/// A record is done, in the <see cref="Backlog"/>, or open. Only an open one has an object, so one that waits holds up no other. Its driver
+/// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread.
+/// There are two kinds of <see cref="Holder"/>: the <see cref="Members"/> of a share group, and the <see cref="Consumers"/>.
+/// </para>
 /// <code>
 /// from        to          when
-/// Blocked     Available   no earlier record of its key is open; at once where keys are not ordered
+/// Blocked     Available   it is admitted, and no earlier record of its key is open
 /// Blocked     BackingOff  a former leader has delivered it, so its back-off may still run
-/// Blocked     Acquired    keys are ordered, and a member holds it under a lock of a former leader
-/// Blocked     Archiving   a former leader has given it up
-/// Available   Acquired    a member fetches it, which begins an attempt
-/// Available   Archiving   it has expired, or has no attempt left
-/// Available   Done        retention has deleted it
-/// Available   Lent        it is pushed to a consumer of AMQP. It leaves this state as it leaves Acquired, but has no lock that ends
-/// Acquired    Acquired    the member renews its lock, or fetches it again from a new leader
-/// Acquired    Available   the broker has spoiled the attempt, and gives it back
-/// Acquired    Done        the member accepts it, or reports a gap
-/// Acquired    BackingOff  the member releases it, or the lock ends; without a back-off it is Available at once
-/// Acquired    Archiving   the member rejects it, or its last attempt ends
+/// Available   Acquired    a member fetches it, or it is pushed to a consumer
+/// Available   Archiving   it is the next one, and has expired, has no attempt left, or makes the queue too long
+/// Available   Done        retention has deleted it, or a purge
+/// Acquired    Acquired    a member renews its lock, or fetches it again from a new leader
+/// Acquired    Available   it has not reached the client, or the broker has spoiled the attempt. Blocked, if it could not be offered
+/// Acquired    BackingOff  its holder gives it back, or the lock ends; without a back-off it is Available at once
+/// Acquired    Archiving   its holder rejects it, or its last attempt ends
+/// Acquired    Done        its holder accepts it, or the log has lost it
 /// BackingOff  Available   the back-off ends
-/// Archiving   Done        its dead letter is written; at once without a dead-letter topic
+/// Archiving   Done        its dead letter has arrived; at once if dead records go nowhere
+/// any other   Acquired, Archiving or Done: a former leader, or one of its holders, says so
 /// </code>
+/// Not thread-safe.
 /// </summary>
 public sealed class DeliveryWindow
 {
-    /// <summary>Keeps a snapshot of the state below a megabyte, which Kafka's coordinators can write too.</summary>
-    internal static int OpenRecordsMax => Knob.Of(20_000, min: OpenRecordsMin);
+    /// <summary>Keeps the state of a share group below a megabyte, which Kafka's coordinators can write too.</summary>
+    internal const int OpenRecordsLimit = 20_000;
 
     /// <summary>A window may always hold so many records, so that every queue goes on when memory is short.</summary>
     internal const int OpenRecordsMin = 16;
 
     /// <summary>The memory of an open record, with its places in the collections below.</summary>
     internal const int OpenRecordBytes = 250;
-    private const int RangeBytes = 24;
+
+    /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
+    private const int ArrivalMs = 1_000;
 
     private readonly QueueRules _rules;
     private readonly IQueueObserver _observer;
+    private readonly Backlog _backlog;
+
+    /// <summary>The admitted records, in the order of their admission.</summary>
     private readonly LinkedList<OpenRecord> _open = [];
     private readonly Dictionary<long, LinkedListNode<OpenRecord>> _byOffset = [];
-    private readonly Dictionary<uint, OpenRecord> _lastOfKey = [];
-    private readonly PriorityQueue<OpenRecord, long> _available = new();
+
+    /// <summary>The open records that are still in the backlog.</summary>
+    private readonly Dictionary<long, OpenRecord> _early = [];
+    private readonly KeyChains _keys = new();
+    private readonly AvailableRecords _available;
     private readonly PriorityQueue<OpenRecord, long> _backingOff = new();
-    private readonly SortedDictionary<long, OpenRecord> _archiving = [];
-
-    /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
-    private readonly List<Acquisition> _locks = [];
-
-    /// <summary>The states that a former leader or a shrink has left for records from <see cref="EndOffset"/> on.</summary>
-    private readonly StateRanges _ahead = new();
-
-    /// <summary>The members that hold records of <see cref="_ahead"/>, by offset. Empty unless keys are ordered.</summary>
-    private readonly Dictionary<long, string> _holdersAhead;
-    private readonly List<StateRange> _changes = [];
-    private long _monotonicMs;
+    private BacklogTally? _tally;
     private long _wallClockMs;
-    private long _logStartOffset;
+    private (long Start, long End) _log;
+    private int _unreportedAcceptedCount;
 
-    /// <summary>The highest end before a <see cref="Shrink"/>. The records that come back from below it wait for no timer.</summary>
-    private long _shrunkFromOffset;
-
-    public DeliveryWindow(ShareState stored, QueueSettings settings, QueueRules rules, IQueueObserver observer)
+    /// <summary>Continues the state that a former leader has stored.</summary>
+    /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
+    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueRules rules, IQueueObserver observer)
     {
-        _rules = rules;
-        _observer = observer;
-        Settings = settings;
-        DeadCount = stored.Notes?.Dead ?? 0;
-        _holdersAhead = settings.Scan.OrdersByKey && rules.StoresDeliveries ? StoredLocks.HoldersOf(stored) : [];
-        foreach (var range in stored.Ranges)
-            _ahead.Merge(range);
-        MoveEnd(stored.StartOffset);
+        (_rules, _observer, Settings) = (rules, observer, settings);
+        var declared =
+            settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
+                ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
+                : new();
+        // Without a log all records are admitted at once, so the heap alone orders them.
+        _backlog =
+            settings.Scan.PriorityMax > 0 && logEndOffset is { } end
+                ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, end))
+                : new OffsetBacklog(stored, rules);
+        _available = new(settings.Scan.PriorityMax);
+        Members = new(this, stored, rules);
+        Consumers = new(this, rules);
+        Dead.TotalCount = stored.Notes?.Dead ?? 0;
+        foreach (var (offset, reason, isRouted) in Dead.Restore(declared))
+        {
+            if (offset < logEndOffset && Open(offset) is { State: RecordState.Blocked } record)
+            {
+                record.IsRouted = isRouted;
+                BeginArchiving(record, reason);
+            }
+        }
     }
+
+    /// <summary>Limits the open records, apart from those that consumers hold and those that a router has taken.</summary>
+    internal static int OpenRecordsMax => Knob.Of(OpenRecordsLimit, min: OpenRecordsMin);
 
     public QueueSettings Settings { get; set; }
 
+    public MemberLocks Members { get; }
+
+    public ConsumerHolds Consumers { get; }
+
+    public DeadRecords Dead { get; } = new();
+
+    /// <summary>Null unless consumers get records from a log.</summary>
+    public DeliveryMarks? Marks { get; init; }
+
     /// <summary>All records below this offset are done.</summary>
-    public long StartOffset => _rules.StartOffset(Oldest?.Offset, EndOffset);
+    public long StartOffset => _rules.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
 
-    /// <summary>The next offset to read from the log.</summary>
-    public long EndOffset { get; private set; }
+    /// <summary>The record to admit next. It may lie beyond the end of the log.</summary>
+    public long NextOffset => _backlog.NextOffset;
 
-    /// <summary>No record from this offset on has a state.</summary>
-    public long KnownEndOffset => Math.Max(_shrunkFromOffset, _ahead.All is [.., var last] ? last.Last + 1 : EndOffset);
+    /// <inheritdoc cref="Backlog.KnownEndOffset"/>
+    public long KnownEndOffset => _backlog.KnownEndOffset;
 
+    /// <summary>The open record that was admitted first.</summary>
     public OpenRecord? Oldest => _open.First?.Value;
 
     /// <summary>The number of records above the start offset that are done.</summary>
-    public long DoneCount => EndOffset - StartOffset - _open.Count + _ahead.All.Sum(range => range.IsDone ? range.Count : 0);
+    public long DoneCount => _backlog.CountDone(StartOffset, _open.Count);
 
-    public int AvailableCount => _available.Count;
+    public int OpenCount => _open.Count + _early.Count;
 
-    public int AcquiredCount { get; private set; }
+    /// <summary>The sum of <see cref="MessageFacts.SizeBytes"/> over the admitted records.</summary>
+    public long ContentBytes { get; private set; }
 
-    public int LentCount { get; private set; }
+    /// <summary>The available records that no record of the backlog overtakes.</summary>
+    public int AvailableCount => _available.CountFrom(_backlog.NextPriority);
 
-    /// <summary>The number of records that are blocked, backing off or archiving.</summary>
-    public int WaitingCount => _open.Count - AvailableCount - AcquiredCount - LentCount;
+    /// <summary>The records that wait for a holder, with those of the backlog. Transaction markers in the backlog count too.</summary>
+    public long ReadyCount => _available.Count + Math.Max(0, _backlog.CountBelow(_log.End) - (_early.Count - EarlyWaitingCount));
 
-    public long DeadCount { get; private set; }
+    public int AcquiredCount => Members.HeldCount + Consumers.HeldCount;
 
-    /// <summary>The records that wait for their dead letters, by offset.</summary>
-    public IReadOnlyCollection<OpenRecord> Archiving => _archiving.Values;
+    /// <summary>The number of records that are blocked behind their keys, backing off or archiving.</summary>
+    public int WaitingCount => OpenCount - EarlyWaitingCount - _available.Count - AcquiredCount;
 
     /// <summary>The number of open records at which it admits no more.</summary>
     public int Capacity { get; set; } = OpenRecordsMax;
 
-    /// <summary>An estimate of the memory for its records.</summary>
-    public long SizeBytes => ((long)_open.Count * OpenRecordBytes) + ((long)_ahead.All.Count * RangeBytes);
+    /// <summary>An estimate of its memory, without the content of the records.</summary>
+    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes;
 
-    public int OpenCount => _open.Count;
-
-    public bool IsFull => _open.Count >= Capacity;
+    /// <summary>It admits beyond its capacity if all its available records wait for the backlog.</summary>
+    public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
 
     /// <summary>There is room for enough records to be worth a read of the log.</summary>
-    public bool HasRoom => _open.Count <= Capacity - Math.Max(Capacity / 16, OpenRecordsMin / 2);
+    public bool HasRoom => _open.Count <= Capacity - Math.Max(Capacity / 16, OpenRecordsMin / 2) || IsOvertaken;
 
-    /// <summary>A former leader knew records that this one has not read. They may have locks, back-offs or dead letters.</summary>
-    public bool HasStoredAhead => _ahead.All.Count > 0 && EndOffset >= _shrunkFromOffset;
+    /// <inheritdoc cref="Backlog.HasInherited"/>
+    public bool HasInherited => _backlog.HasInherited;
 
-    public bool HasChanges => _changes.Count > 0;
+    public bool HasEarlyRecords => _early.Count > 0;
+
+    public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Marks?.HasChanges == true;
 
     /// <summary>When the next lock or back-off ends.</summary>
-    public long NextDueMs =>
-        Math.Min(
-            _locks is [var first, ..] ? first.EndMs : long.MaxValue,
-            _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue
-        );
+    public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
-    /// <summary>When the next available record expires, on the wall clock.</summary>
-    public long NextExpiryMs => _available.TryPeek(out var record, out _) ? record.ExpiresAtMs : long.MaxValue;
+    /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
+    public long NextExpiryMs => Head is { } record ? ExpiryOf(record) : long.MaxValue;
 
-    /// <summary>Returns the changes since the last call, to be stored.</summary>
-    public IReadOnlyList<StateRange> TakeChanges()
+    /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
+    public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
+
+    internal long MonotonicMs { get; private set; }
+
+    /// <summary>The room that the records counted so far leave.</summary>
+    private (long Count, long Bytes) KnownRoom =>
+        Settings.Length is { } limit
+            ? (limit.CountMax - _available.Count - Tally.Sum.Count, limit.BytesMax - _available.BodyBytes - Tally.Sum.Bytes)
+            : (long.MaxValue, long.MaxValue);
+
+    private BacklogTally Tally
     {
-        var merged = new StateRanges();
-        _changes.ForEach(merged.Merge);
-        _changes.Clear();
-        merged.RemoveBelow(StartOffset);
-        return merged.All;
+        get
+        {
+            _tally ??= new(offset => _backlog.Contains(offset) && _early.GetValueOrDefault(offset)?.State is null or RecordState.Blocked);
+            _tally.SkipTo(_backlog.FirstOffset);
+            return _tally;
+        }
     }
 
-    /// <summary>The locks that the next leader must respect; null if there are some that a queue without order does not list.</summary>
-    public List<QueueNotes.StoredLock>? ListLocks()
-    {
-        if (!Settings.Scan.OrdersByKey)
-            return AcquiredCount == 0 ? [] : null;
-        var holders =
-            from held in _locks
-            from record in held.Held
-            where record.KeyHash is not null
-            select KeyValuePair.Create(record.Offset, held.MemberId);
-        return StoredLocks.From(holders.Concat(_holdersAhead.Where(held => held.Key >= EndOffset && held.Key < KnownEndOffset)));
-    }
+    private int EarlyWaitingCount => _early.Count == 0 ? 0 : _early.Values.Count(record => record.State == RecordState.Blocked);
 
-    /// <summary>Lets the current locks of a member, or with null of all members, end without using an attempt.</summary>
-    public void Excuse(string? memberId)
-    {
-        foreach (var held in _locks)
-            held.IsExcused |= memberId is null || held.MemberId == memberId;
-    }
+    private bool IsOvertaken => _available.Count > 0 && Head is null;
+
+    private OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
 
     /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
-    public void Advance(long monotonicMs, long wallClockMs, long logStartOffset)
+    /// <param name="log">The offsets that holders may get.</param>
+    public void Advance(long monotonicMs, long wallClockMs, (long Start, long End) log)
     {
-        _monotonicMs = monotonicMs;
-        _wallClockMs = wallClockMs;
-        _logStartOffset = logStartOffset;
-        SkipTo(logStartOffset, LossReason.Retention);
-        while (_locks is [var first, ..] && first.EndMs <= monotonicMs)
-            Release(first);
-        while (_backingOff.TryPeek(out _, out var dueMs) && dueMs <= monotonicMs)
-            Offer(_backingOff.Dequeue(), afterMs: 0);
-        _ = NextAvailable();
-        Invariant.Check(_byOffset.Count == _open.Count && WaitingCount >= _backingOff.Count + _archiving.Count);
-        Invariant.Check(AcquiredCount >= _locks.Count && (AcquiredCount == 0) == (_locks.Count == 0));
-    }
-
-    /// <summary>Adds the record at <see cref="EndOffset"/>, which may then leap over records that are done.</summary>
-    public void Admit(OpenRecord record)
-    {
-        Invariant.Check(record.Offset == EndOffset);
-        var stored = _ahead.All is [var range, ..] && range.First == record.Offset ? range : default;
-        _byOffset.Add(record.Offset, _open.AddLast(record));
-        record.DeliveryCount = stored.DeliveryCount;
-        _holdersAhead.Remove(record.Offset, out var holder);
-        MoveEnd(record.Offset + 1);
-        if (stored.State == DeliveryState.Archiving)
-        {
-            BeginArchiving(
-                record,
-                !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
-                    : IsExpired(record) ? DeathReason.Expired
-                    : DeathReason.Rejected
-            );
-            return;
-        }
-        if (record.KeyHash is { } key && _rules.WaitsForEarlierOfKey)
-        {
-            var earlier = _lastOfKey.GetValueOrDefault(key);
-            _lastOfKey[key] = record;
-            earlier?.NextOfKey = record;
-            if (earlier is not null)
-                return;
-        }
-        if (holder is not null && record.KeyHash is not null)
-            Inherit(record, holder);
-        else if (record.Offset < _shrunkFromOffset)
+        (MonotonicMs, _wallClockMs, _log) = (monotonicMs, wallClockMs, log);
+        _tally = Settings.Length is null ? null : _tally;
+        OnSkipped(_backlog.DropBelow(log.Start), (0, log.Start), LossReason.Retention);
+        Members.EndDueLocks();
+        while (_backingOff.TryPeek(out var record, out var dueMs) && dueMs <= monotonicMs)
             Offer(record, afterMs: 0);
-        else
-            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+        _ = NextAvailable();
+        Invariant.Check(_byOffset.Count == _open.Count);
+        Invariant.Check(OpenCount >= _available.Count + AcquiredCount + _backingOff.Count + Dead.WaitingCount + Dead.RoutedCount);
     }
 
-    /// <summary>
-    /// Frees the memory of the last records, as far as they only wait for a member or for their key. The end moves back, and their states
-    /// become ranges, so they come back as they were. The first available record stays, because it expires next.
-    /// </summary>
-    /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
-    public void Shrink(int keptCount)
+    /// <summary>Null unless the record is open.</summary>
+    public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
+
+    /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
+    public OpenRecord? NextAvailable()
     {
-        var dropped = new Stack<StateRange>();
-        while (
-            (_available.TryPeek(out var first, out _) || _open.Count > keptCount)
-            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
-            && last != first
-        )
+        while (Head is { } record)
         {
-            if (last.Offset + 1 < EndOffset)
-                dropped.Push(new(last.Offset + 1, EndOffset - 1, DeliveryState.Archived, 0));
-            if (last.DeliveryCount > 0)
-                dropped.Push(new(last.Offset, last.Offset, DeliveryState.Available, last.DeliveryCount));
-            _shrunkFromOffset = Math.Max(_shrunkFromOffset, EndOffset);
-            EndOffset = last.Offset;
-            _open.RemoveLast();
-        }
-        foreach (var range in dropped)
-            _ahead.Merge(range);
-        if (_byOffset.Count > _open.Count)
-            Reindex();
-        _byOffset.TrimExcess();
-        _lastOfKey.TrimExcess();
-        _available.TrimExcess();
-        _backingOff.TrimExcess();
-        _changes.TrimExcess();
-    }
-
-    private void Reindex()
-    {
-        _byOffset.Clear();
-        _lastOfKey.Clear();
-        _available.Clear();
-        for (var link = _open.First; link is not null; link = link.Next)
-        {
-            var record = link.Value;
-            _byOffset.Add(record.Offset, link);
-            if (record.NextOfKey?.Offset >= EndOffset)
-                record.NextOfKey = null;
-            if (record is { KeyHash: { } key, State: not RecordState.Archiving })
-                _lastOfKey[key] = record;
-            if (record.State == RecordState.Available)
-                _available.Enqueue(record, record.Offset);
-        }
-    }
-
-    private void Inherit(OpenRecord record, string memberId)
-    {
-        var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
-        record.DeliveryCount++;
-        Lock(record, held ?? new(memberId, _monotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
-    }
-
-    /// <summary>Archives the offsets from <see cref="EndOffset"/> to below this one, which have no record to deliver.</summary>
-    /// <param name="loss">Null for transaction markers and aborted records.</param>
-    public void SkipTo(long offset, LossReason? loss)
-    {
-        while (EndOffset < offset)
-        {
-            var stored = _ahead.All is [var range, ..] ? range : new(offset, offset, default, 0);
-            var skipped = stored.First > EndOffset ? new(EndOffset, stored.First - 1, default, 0) : stored;
-            skipped = skipped with { Last = Math.Min(skipped.Last, offset - 1), State = DeliveryState.Archived };
-            RecordChange(skipped);
-            if (loss is { } reason)
-                _observer.OnLost(reason, skipped.Count);
-            MoveEnd(skipped.Last + 1);
-        }
-    }
-
-    /// <summary>
-    /// Locks the available records with the lowest offsets; null if there is none. The first batch may exceed the bytes. A member that
-    /// holds records of a former leader gets only those.
-    /// </summary>
-    public Acquisition? Acquire(string memberId, AcquireLimits limits)
-    {
-        var taken = NewLock(memberId);
-        foreach (var record in InheritedBy(memberId) is [_, ..] inherited ? inherited : Candidates())
-        {
-            var last = taken.Records.Count > 0 ? taken.Records[^1] : null;
-            var addedBytes = record.Batch.BaseOffset == last?.Batch.BaseOffset ? 0 : record.Batch.SizeBytes;
-            var count = short.CreateSaturating(record.DeliveryCount + (record.Holder is null ? 1 : 0));
-            var fits =
-                addedBytes == 0
-                    ? (limits.CompletesBatch && !Settings.Scan.OrdersByKey) || taken.HeldCount < limits.Records
-                    : taken.HeldCount < limits.Records && addedBytes <= limits.Bytes - taken.SizeBytes;
-            // The last attempt comes alone, so a record that crashes its consumer takes no others with it.
-            var isLast = count >= Settings.DeliveryLimit;
-            if (last is null ? isLast && limits.HasOthers : !fits || isLast || taken.IsLastAttempt)
-                break;
-            taken.IsLastAttempt = isLast;
-            taken.RepeatsInherited = record.Holder is not null;
-            if (record.Holder is null)
-                _available.Dequeue();
-            else
-                Unlock(record);
-            record.DeliveryCount = count;
-            taken.SizeBytes += addedBytes;
-            Lock(record, taken);
-        }
-        return taken.HeldCount > 0 ? taken : null;
-    }
-
-    private List<OpenRecord>? InheritedBy(string memberId) =>
-        _locks
-            .Find(held => held.IsInherited && held.MemberId == memberId)
-            ?.Held.Where(record => record.Offset >= _logStartOffset && !IsExpired(record))
-            .ToList();
-
-    /// <summary>The caller takes each record out of the available ones before it asks for the next.</summary>
-    private IEnumerable<OpenRecord> Candidates()
-    {
-        while (AcquiredCount < Settings.LocksMax && NextAvailable() is { } record)
-            yield return record;
-    }
-
-    /// <summary>Takes back records that never left the broker. They keep their attempt.</summary>
-    public void Undo(Acquisition acquisition)
-    {
-        if (acquisition.RepeatsInherited)
-            acquisition.IsInherited = true;
-        else
-            Refund(acquisition);
-    }
-
-    private void Refund(Acquisition acquisition)
-    {
-        foreach (var record in acquisition.Held)
-        {
-            Unlock(record);
-            record.DeliveryCount--;
-            Invariant.Check(record.DeliveryCount >= 0);
-            // Without a known member, the record may have been in a back-off instead.
-            Offer(record, acquisition.MemberId == StoredLocks.UnknownMember ? Settings.BackoffAfter(record.DeliveryCount) : 0);
-        }
-    }
-
-    /// <summary>
-    /// Applies nothing, and returns INVALID_RECORD_STATE, unless the member holds each record. A renewal that the settings forbid gets that
-    /// error too, but the rest is applied.
-    /// </summary>
-    public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
-    {
-        var acknowledged = new List<(OpenRecord Record, AcknowledgeType Type)>();
-        foreach (var acknowledgement in acknowledgements)
-        {
-            if (acknowledgement.Last >= EndOffset)
-                return ErrorCode.InvalidRecordState;
-            for (var offset = acknowledgement.First; offset <= acknowledgement.Last; offset++)
-            {
-                var record = _byOffset.GetValueOrDefault(offset)?.Value;
-                var type = acknowledgement.TypeOf(offset);
-                if (record?.Holder is { } holder && _rules.MayAcknowledge(holder.MemberId, memberId))
-                    acknowledged.Add((record, type));
-                else if (type != AcknowledgeType.Gap)
-                    return ErrorCode.InvalidRecordState;
-            }
-        }
-        // A refused renewal must not take the verdicts beside it along: those jobs are done, and would be delivered again.
-        var refusedCount = Settings.AllowsRenewal ? 0 : acknowledged.RemoveAll(one => one.Type == AcknowledgeType.Renew);
-        Apply(acknowledged, NewLock(memberId));
-        return refusedCount == 0 ? ErrorCode.None : ErrorCode.InvalidRecordState;
-    }
-
-    private void Apply(List<(OpenRecord, AcknowledgeType)> acknowledged, Acquisition renewed)
-    {
-        var accepted = 0;
-        foreach (var (record, type) in acknowledged)
-        {
-            Unlock(record);
-            switch (type)
-            {
-                case AcknowledgeType.Accept:
-                    Finish(record, DeliveryState.Acknowledged);
-                    accepted++;
-                    break;
-                case AcknowledgeType.Release:
-                    Retry(record);
-                    break;
-                case AcknowledgeType.Reject:
-                    BeginArchiving(record, DeathReason.Rejected);
-                    break;
-                case AcknowledgeType.Renew:
-                    Lock(record, renewed);
-                    break;
-                default:
-                    Lose(record, LossReason.Compaction);
-                    break;
-            }
-        }
-        _observer.OnAccepted(accepted);
-    }
-
-    /// <summary>Hands out the next available record until <see cref="Settle"/>; null if there is none. No loan is stored.</summary>
-    public OpenRecord? Lend()
-    {
-        if (NextAvailable() is not { } record)
-            return null;
-        _available.Dequeue().MoveTo(RecordState.Lent);
-        LentCount++;
-        return record;
-    }
-
-    /// <summary>A record that it has not read yet counts as available.</summary>
-    public RecordState StateOf(long offset) =>
-        offset < EndOffset ? _byOffset.GetValueOrDefault(offset)?.Value.State ?? RecordState.Done
-        : _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? RecordState.Done
-        : RecordState.Available;
-
-    public void Settle(long offset, Settlement settlement)
-    {
-        var record = _byOffset[offset].Value;
-        Invariant.Check(record.State == RecordState.Lent);
-        LentCount--;
-        switch (settlement)
-        {
-            case Settlement.Accepted:
-                Finish(record, DeliveryState.Acknowledged);
-                _observer.OnAccepted(1);
-                break;
-            case Settlement.Rejected:
-                BeginArchiving(record, DeathReason.Rejected);
-                break;
-            case Settlement.Requeued or Settlement.Failed:
-                // Unless the queue needs it, the count stays at one, or Kafka would give the record up after a way back.
-                if (record.DeliveryCount == 0 || settlement == Settlement.Failed)
-                    record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
-                Retry(record);
-                break;
-            case Settlement.Unseen:
-                Offer(record, afterMs: 0);
-                break;
-            default:
-                Lose(record, LossReason.Compaction);
-                break;
-        }
-    }
-
-    /// <summary>Archives the records below an offset that are available, or that it has not read.</summary>
-    public void Purge(long belowOffset)
-    {
-        while (_available.TryPeek(out _, out var offset) && offset < belowOffset)
-            Finish(_available.Dequeue(), DeliveryState.Archived);
-        SkipTo(belowOffset, loss: null);
-    }
-
-    public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
-
-    /// <summary>Archives a dead record, even one that the window has not reached since it was loaded.</summary>
-    public void CompleteArchiving(QueueNotes.DeadLetter letter, bool hasDeadLetter)
-    {
-        if (_archiving.Remove(letter.Offset, out var record))
-            Finish(record, DeliveryState.Archived);
-        else
-            ArchiveAhead(letter.Offset, letter.DeliveryCount);
-        DeadCount++;
-        _observer.OnDead((DeathReason)letter.Reason, hasDeadLetter);
-    }
-
-    /// <summary>Archives a record if the window has not reached it.</summary>
-    public void ArchiveAhead(long offset, short deliveryCount)
-    {
-        if (offset < EndOffset)
-            return;
-        var archived = new StateRange(offset, offset, DeliveryState.Archived, deliveryCount);
-        RecordChange(archived);
-        _ahead.Merge(archived);
-        MoveEnd(EndOffset);
-    }
-
-    /// <summary>The record that a member gets next. Records before it that cannot be delivered any more are given up here.</summary>
-    private OpenRecord? NextAvailable()
-    {
-        while (_available.TryPeek(out var record, out _))
-        {
-            if (record.Offset < _logStartOffset)
-                Lose(_available.Dequeue(), LossReason.Retention);
+            if (record.Offset < _log.Start)
+                Lose(record, LossReason.Retention);
+            else if (Settings.ForwardsAll)
+                BeginArchiving(record, DeathReason.Due);
             else if (!HasAttemptsLeft(record))
-                BeginArchiving(_available.Dequeue(), DeathReason.DeliveryLimit);
+                BeginArchiving(record, DeathReason.DeliveryLimit);
             else if (IsExpired(record))
-                BeginArchiving(_available.Dequeue(), DeathReason.Expired);
+                BeginArchiving(record, DeathReason.Expired);
             else
                 return record;
         }
         return null;
     }
 
-    private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+    /// <summary>The survey that lacks records below this offset; null if none does.</summary>
+    /// <param name="counts">The caller needs the length of the queue too, and not only its order.</param>
+    public IBacklogSurvey? NextSurvey(long endOffset, bool counts) =>
+        _backlog is IBacklogSurvey order && order.EndOffset < endOffset ? order
+        : counts && Settings.Length is not null && Tally.EndOffset < endOffset ? Tally
+        : null;
 
-    private bool IsExpired(OpenRecord record) => record.ExpiresAtMs <= _wallClockMs;
-
-    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_monotonicMs, Settings.LockMs));
-
-    private void Lock(OpenRecord record, Acquisition acquisition)
+    /// <summary>Adds the record at <see cref="NextOffset"/>.</summary>
+    public void Admit(OpenRecord read)
     {
-        if (acquisition.HeldCount == 0)
-            _locks.Insert(_locks.FindLastIndex(held => held.EndMs <= acquisition.EndMs) + 1, acquisition);
-        acquisition.Add(record);
-        record.MoveTo(RecordState.Acquired);
-        AcquiredCount++;
+        Invariant.Check(read.Offset == NextOffset);
+        var (storedState, storedCount) = _backlog.TakeNext();
+        var memberId = Members.TakeInherited(read.Offset);
+        var record = _early.Count > 0 && _early.Remove(read.Offset, out var early) ? early : read;
+        record.Describe(read);
+        record.DeliveryCount = Math.Max(record.DeliveryCount, storedCount);
+        _byOffset.Add(record.Offset, _open.AddLast(record));
+        ContentBytes += record.Facts.SizeBytes;
+        if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
+            _keys.Append(record);
+        if (record.State != RecordState.Blocked)
+            return;
+        _tally?.Move(record, -1);
+        if (storedState == DeliveryState.Archiving)
+            BeginArchiving(record, GuessReason(record));
+        else if (memberId is not null && record is { Facts.KeyHash: not null, PreviousOfKey: null })
+            Members.Inherit(record, memberId);
+        else if (record.Offset < (_backlog as OffsetBacklog)?.RewoundFromOffset)
+            Offer(record, afterMs: 0);
+        else
+            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+    }
+
+    /// <summary>
+    /// Archives the records that are next to admit, for as long as they lie between these offsets. None can be delivered.
+    /// </summary>
+    /// <param name="loss">Null for transaction markers and aborted records.</param>
+    public void Skip(long firstOffset, long endOffset, LossReason? loss) =>
+        OnSkipped(_backlog.SkipNext(firstOffset, endOffset), (firstOffset, endOffset), loss);
+
+    /// <summary>Gives up the first records of a queue that is too long. False if there was none.</summary>
+    public bool DropSurplus()
+    {
+        var hasDropped = false;
+        while (Settings.Length is { DropsHead: true } && NextAvailable() is { } record && _rules.IsTooLong(KnownRoom))
+        {
+            // A record that has arrived since the last delivery belongs to the consumer that waits.
+            if (Consumers.IsWaiting)
+                break;
+            BeginArchiving(record, DeathReason.Overflow);
+            hasDropped = true;
+        }
+        return hasDropped;
+    }
+
+    /// <summary>Archives all records that wait for a holder.</summary>
+    public void Purge()
+    {
+        while (_available.First is { } record)
+            Finish(record, DeliveryState.Archived);
+        OnSkipped(_backlog.DropBelow(_log.End), (0, _log.End), loss: null);
+        _tally = null;
+    }
+
+    /// <summary>Ends a dead record, even one that the window has not reached since it was loaded.</summary>
+    public void CompleteArchiving(long offset, DeathReason reason, bool hasDeadLetter)
+    {
+        var record = Open(offset);
+        if (record is { Holder: not null })
+            TakeFromHolder(record);
+        if (record is not null)
+            Finish(record, reason == DeathReason.Due ? DeliveryState.Acknowledged : DeliveryState.Archived);
+        Dead.DroppedCount += hasDeadLetter ? 0 : 1;
+        if (reason == DeathReason.Due)
+        {
+            _observer.OnAccepted(1);
+            return;
+        }
+        Dead.TotalCount++;
+        _observer.OnDead(reason, hasDeadLetter);
+    }
+
+    /// <summary>
+    /// Frees the memory of the last records, as far as they only wait for a holder or for their key. They go back to the backlog, and come
+    /// again as they were. The first available record stays, because it expires next.
+    /// </summary>
+    /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
+    public void Shrink(int keptCount)
+    {
+        var dropped = new List<OpenRecord>();
+        while (
+            _backlog is OffsetBacklog
+            && (_available.First is not null || _open.Count > keptCount)
+            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
+            && last != _available.First
+        )
+        {
+            // Only the object ends here.
+            Remove(last);
+            _tally?.Move(last, 1);
+            dropped.Add(last);
+        }
+        dropped.Reverse();
+        if (dropped.Count > 0)
+            ((OffsetBacklog)_backlog).Rewind(dropped);
+        TrimExcess();
+    }
+
+    /// <summary>Frees the spare room of its collections.</summary>
+    public void TrimExcess()
+    {
+        _byOffset.TrimExcess();
+        _early.TrimExcess();
+        _keys.TrimExcess();
+        _available.TrimExcess();
+        _backingOff.TrimExcess();
+        _backlog.TrimExcess();
+        Dead.TrimExcess();
+    }
+
+    /// <summary>
+    /// Returns the changed ranges, and puts the rest of the state into the notes. The driver must store both in one write.
+    /// </summary>
+    public IReadOnlyList<StateRange> TakeChanges(QueueNotes notes)
+    {
+        (notes.Acquired, notes.Waiting, notes.Dead, notes.InFlight) = (AcquiredCount, WaitingCount, Dead.TotalCount, Dead.InFlight);
+        (notes.ListsLocks, notes.Locks) = Members.List() is { } locks ? (true, locks) : (false, []);
+        notes.DeliveryMarks = Marks?.BeginWrite() ?? [];
+        var declared = new DeclaredNotes();
+        _backlog.Describe(declared, _open);
+        // The next leader finds other deaths again by itself, or has them in the ranges.
+        Dead.Describe(declared, record => Settings.HasRouter ? record.Reason == DeathReason.Rejected : _backlog is PriorityBacklog);
+        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [] } ? [] : VersionPrefix.Encode(declared);
+        return _backlog.TakeChanges(StartOffset);
+    }
+
+    internal IEnumerable<OpenRecord> Admitted => _open;
+
+    /// <summary>The record is open and admitted, or done.</summary>
+    internal bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
+
+    /// <summary>Finds an open record, or opens one of the backlog early. Null if it is done.</summary>
+    internal OpenRecord? Open(long offset)
+    {
+        var record = Find(offset);
+        if (record is null && _backlog.Contains(offset))
+            _early[offset] = record = new(offset, SourceBatch.None, MessageFacts.Unknown)
+            {
+                DeliveryCount = _backlog.DeliveryCountOf(offset),
+            };
+        return record;
+    }
+
+    /// <summary>A member may get a record again that it holds under the lock of a former leader.</summary>
+    internal bool MayRepeat(OpenRecord record) => record.Offset >= _log.Start && !IsExpired(record);
+
+    /// <summary>The record has just got a member's lock as its holder.</summary>
+    internal void OnLocked(OpenRecord record)
+    {
+        Move(record, RecordState.Acquired);
+        Marks?.OnSeen(record);
         if (_rules.StoresDeliveries)
-            RecordChange(
+            _backlog.Record(
                 new(record.Offset, record.Offset, DeliveryState.Available, (short)_rules.StoredCountWhileHeld(record.DeliveryCount))
             );
     }
 
-    private void Unlock(OpenRecord record)
+    /// <summary>The caller must give the record another state.</summary>
+    internal void TakeFromHolder(OpenRecord record)
     {
-        Invariant.Check(record is { State: RecordState.Acquired, Holder.HeldCount: > 0 });
-        record.Holder.HeldCount--;
-        if (record.Holder.HeldCount == 0)
-            _locks.Remove(record.Holder);
-        record.Holder = null;
-        AcquiredCount--;
+        if (record.Holder is Acquisition)
+            Members.Unlock(record);
+        else
+            Consumers.Release(record);
     }
 
-    private void Release(Acquisition acquisition)
+    /// <summary>The caller ends its command with <see cref="ReportAccepted"/>.</summary>
+    internal void Accept(OpenRecord record)
     {
-        if (acquisition.IsInherited || (acquisition.IsExcused && _rules.ExcusesLocks))
-        {
-            Refund(acquisition);
-            return;
-        }
-        foreach (var record in acquisition.Held)
-        {
-            Unlock(record);
-            Retry(record);
-        }
+        Finish(record, DeliveryState.Acknowledged);
+        _unreportedAcceptedCount++;
     }
 
-    private void Retry(OpenRecord record)
+    internal void ReportAccepted()
     {
-        RecordChange(record, DeliveryState.Available);
+        if (_unreportedAcceptedCount > 0)
+            _observer.OnAccepted(_unreportedAcceptedCount);
+        _unreportedAcceptedCount = 0;
+    }
+
+    /// <summary>An attempt has failed, and the delivery count has it.</summary>
+    internal void Retry(OpenRecord record)
+    {
+        _backlog.Record(RangeOf(record, DeliveryState.Available));
         if (HasAttemptsLeft(record))
             Offer(record, Settings.BackoffAfter(record.DeliveryCount));
         else
             BeginArchiving(record, DeathReason.DeliveryLimit);
     }
 
-    private void Offer(OpenRecord record, long afterMs)
+    internal void Offer(OpenRecord record, long afterMs)
     {
-        record.MoveTo(afterMs > 0 ? RecordState.BackingOff : RecordState.Available);
+        if (record.PreviousOfKey is not null || IsEarly(record))
+        {
+            Move(record, RecordState.Blocked);
+            return;
+        }
+        Move(record, afterMs > 0 ? RecordState.BackingOff : RecordState.Available);
         // One more, because the clock counts whole milliseconds.
         if (afterMs > 0)
-            _backingOff.Enqueue(record, _monotonicMs + afterMs + 1);
+            _backingOff.Enqueue(record, MonotonicMs + afterMs + 1);
         else
-            _available.Enqueue(record, record.Offset);
+            _available.Add(record);
     }
 
-    private void BeginArchiving(OpenRecord record, DeathReason reason)
+    internal void BeginArchiving(OpenRecord record, DeathReason reason)
     {
-        record.MoveTo(RecordState.Archiving);
+        Move(record, RecordState.Archiving);
         record.Reason = reason;
-        _archiving.Add(record.Offset, record);
+        Dead.Add(record);
         Unblock(record);
-        if (Settings.DeadLetterTopic.Length > 0)
-            RecordChange(record, DeliveryState.Archiving);
+        if (Settings.DeadLetterTopic.Length > 0 && !record.IsRouted)
+            _backlog.Record(RangeOf(record, DeliveryState.Archiving));
+        else if (Settings.RoutesDeadLetters || record.IsRouted)
+            Dead.HasChanges |= reason == DeathReason.Rejected;
         else
-            CompleteArchiving(record.ToDeadLetter(), hasDeadLetter: false);
+            CompleteArchiving(record.Offset, reason, hasDeadLetter: false);
     }
 
-    private void Lose(OpenRecord record, LossReason reason)
+    internal void Lose(OpenRecord record, LossReason reason)
     {
         Finish(record, DeliveryState.Archived);
         _observer.OnLost(reason, 1);
     }
 
+    /// <summary>Changes the state, and takes the record out of the collection of its former one.</summary>
+    internal void Move(OpenRecord record, RecordState next)
+    {
+        var former = record.State;
+        if (former == RecordState.Available)
+            _available.Remove(record);
+        else if (former == RecordState.BackingOff && _backingOff.Peek() == record)
+            _backingOff.Dequeue();
+        else if (former == RecordState.BackingOff)
+            _backingOff.Remove(record, out _, out _);
+        record.MoveTo(next);
+        if (former == RecordState.Archiving)
+            Dead.Remove(record);
+        // Its size is not known.
+        if (IsEarly(record))
+            _tally = null;
+    }
+
+    internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
+
+    private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+
+    private bool IsExpired(OpenRecord record) => ExpiryOf(record) <= _wallClockMs;
+
+    /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
+    private long ExpiryOf(OpenRecord record)
+    {
+        var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
+        var startMs = record.Facts.TimestampMs;
+        return startMs < 0 || ttlMs >= long.MaxValue - ArrivalMs - startMs
+            ? long.MaxValue
+            : startMs + ttlMs + (Consumers.IsWaiting ? ArrivalMs : 0);
+    }
+
+    /// <summary>A range says only that a former leader has given the record up.</summary>
+    private DeathReason GuessReason(OpenRecord record) =>
+        !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
+        : IsExpired(record) ? DeathReason.Expired
+        : DeathReason.Rejected;
+
+    /// <summary>The backlog has archived so many records between these offsets. Early ones among them end too.</summary>
+    private void OnSkipped(long count, (long First, long End) range, LossReason? loss)
+    {
+        if (count == 0)
+            return;
+        if (loss is { } reason)
+        {
+            _observer.OnLost(reason, count);
+            _tally = null;
+        }
+        var length = range.End - range.First;
+        var candidates = length < _early.Count ? Enumerable.Range(0, (int)length).Select(index => range.First + index) : _early.Keys;
+        foreach (var record in candidates.Where(offset => !_backlog.Contains(offset)).Select(_early.GetValueOrDefault).ToList())
+        {
+            if (record is { Holder: not null })
+                TakeFromHolder(record);
+            if (record is not null)
+                Remove(record);
+        }
+    }
+
     private void Finish(OpenRecord record, DeliveryState state)
     {
-        record.MoveTo(RecordState.Done);
-        _byOffset.Remove(record.Offset, out var link);
-        _open.Remove(link!);
-        RecordChange(record, state);
+        if (IsEarly(record))
+            _backlog.Finish(RangeOf(record, state));
+        else
+            _backlog.Record(RangeOf(record, state));
+        Remove(record);
+    }
+
+    private void Remove(OpenRecord record)
+    {
+        Move(record, RecordState.Done);
+        if (_byOffset.Remove(record.Offset, out var link))
+            _open.Remove(link);
+        else
+            _early.Remove(record.Offset);
+        ContentBytes -= record.Facts.SizeBytes;
         Unblock(record);
     }
 
     private void Unblock(OpenRecord record)
     {
-        if (record.NextOfKey is { } next)
+        if (_keys.Remove(record) is { State: RecordState.Blocked } next)
             Offer(next, afterMs: 0);
-        else if (record.KeyHash is { } key && _lastOfKey.GetValueOrDefault(key) == record)
-            _lastOfKey.Remove(key);
-        record.NextOfKey = null;
     }
 
-    /// <summary>Moves the end to the offset, and on over records that a former leader was done with.</summary>
-    private void MoveEnd(long offset)
-    {
-        EndOffset = _ahead.From(offset) is { IsDone: true } done && done.First <= offset ? done.Last + 1 : offset;
-        _ahead.RemoveBelow(EndOffset);
-    }
-
-    private void RecordChange(OpenRecord record, DeliveryState state) =>
-        RecordChange(new(record.Offset, record.Offset, state, record.DeliveryCount));
-
-    private void RecordChange(StateRange range)
-    {
-        if (
-            _changes is [.., var last]
-            && (last.Last + 1, last.State, last.DeliveryCount) == (range.First, range.State, range.DeliveryCount)
-        )
-            _changes[^1] = last with { Last = range.Last };
-        else if (_rules.Stores(range.State))
-            _changes.Add(range);
-    }
+    private static StateRange RangeOf(OpenRecord record, DeliveryState state) =>
+        new(record.Offset, record.Offset, state, record.DeliveryCount);
 }

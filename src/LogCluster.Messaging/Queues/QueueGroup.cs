@@ -24,20 +24,23 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
 
     public GroupRate Rate { get; } = new(id, services);
 
-    /// <summary>The settings of the group in the newest metadata.</summary>
+    /// <summary>The settings of the group in the newest metadata, with its newest declaration.</summary>
     public QueueSettings Settings
     {
         get
         {
             var image = services.Image;
             var known = _known;
-            if (known?.ImageOffset != image.NextOffset)
+            var version = (image.NextOffset, services.Declarations.Version);
+            if (known is null || known.Version != version)
             {
                 // Most changes of the metadata concern other groups, and a comparison is cheaper than parsing.
                 var group = new ConfigResource(ConfigResource.GroupType, id);
+                var declaration = services.Declarations.Find(id) ?? (services.Declarations.IsDeclared(id) ? known?.Declaration : null);
                 (object, object, object, object) inputs = (image.ConfigsOf(group), image.Owners.Of(group), image.Features, services.Config);
-                var settings = known is not null && inputs == known.Inputs ? known.Settings : QueueSettings.Of(id, services.Config, image);
-                _known = known = new(image.NextOffset, inputs, settings);
+                var isSame = known is not null && inputs == known.Inputs && declaration == known.Declaration;
+                var settings = isSame ? known!.Settings : QueueSettings.Of(id, services.Config, image, declaration);
+                _known = known = new(version, inputs, declaration, settings);
             }
             return known.Settings;
         }
@@ -79,8 +82,9 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
     private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
 
     private sealed record KnownSettings(
-        long ImageOffset,
+        (long Image, long Declarations) Version,
         (object Group, object Owners, object Features, object Node) Inputs,
+        QueueDeclaration? Declaration,
         QueueSettings Settings
     );
 }
@@ -96,6 +100,7 @@ public sealed record QueueServices(
     ShareGroupService Groups,
     InternalProducer Producer,
     LeaderRouter Router,
+    IQueueDeclarations Declarations,
     QueueRules Rules
 )
 {

@@ -14,7 +14,7 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
-public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
+public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules)
 {
     /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
     private const int InflatedCopyBytesMax = 16 << 20;
@@ -45,50 +45,99 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
     /// <param name="wanted">It stops after the batch that makes so many records available.</param>
     public ErrorCode Scan(DeliveryWindow window, int wanted)
     {
-        if (window.EndOffset >= _uniform?.BaseOffset && window.EndOffset < _uniform.NextOffset)
+        var position = window.NextOffset;
+        if (position >= _uniform?.BaseOffset && position < _uniform.NextOffset)
         {
-            AdmitRest(_uniform, window);
+            AdmitRest(_uniform, position, window);
             return ErrorCode.None;
         }
-        var read = partition.Reading.Read(
-            window.EndOffset,
-            LeaderEpoch.None,
-            ScanBytes,
-            minOneBatch: true,
-            window.Settings.Scan.ReadsCommitted
-        );
-        using var slice = read.Slice;
+        using var bytes = ReadFrom(position, window.Settings.Scan, out var read);
         // Retention has just overtaken the window, which notices that next time.
-        if (slice is null)
+        if (bytes is null)
             return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
-        using var bytes = new PooledBuffer(slice.Length);
-        slice.CopyTo(0, bytes.Span);
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             var header = batch.Header;
-            if (window.IsFull || (window.AvailableCount >= wanted && !window.HasStoredAhead))
+            _ = window.NextAvailable();
+            // With priorities, the next record may lie in an earlier batch, or in a much later one.
+            if (window.IsFull || window.NextOffset < position || (window.AvailableCount >= wanted && !window.HasInherited))
                 break;
-            if (!batch.IsCrcValid())
+            if (window.NextOffset < header.NextOffset)
             {
-                partition.Faults.ReportDamage(window.EndOffset);
-                return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
+                if (!batch.IsCrcValid())
+                    return ReportDamage(window.NextOffset);
+                window.Skip(position, header.BaseOffset, LossReason.Compaction);
+                if (header.IsControl || read.IsAborted(header))
+                    window.Skip(position, header.NextOffset, loss: null);
+                else
+                    Admit(batch, position, window);
             }
-            window.SkipTo(header.BaseOffset, LossReason.Compaction);
-            if (header.IsControl || read.IsAborted(header))
-                window.SkipTo(header.NextOffset, loss: null);
-            else
-                Admit(batch, window);
+            position = header.NextOffset;
         }
         return ErrorCode.None;
     }
 
-    /// <summary>Looks into a batch only if the group needs its keys or times, or compaction has removed records from it.</summary>
-    private void Admit(in RecordBatchView batch, DeliveryWindow window)
+    /// <summary>Shows a survey the next records, under the lock of its window. Returns the errors of a consumer's read.</summary>
+    public ErrorCode Survey(IBacklogSurvey survey, ScanSettings settings)
+    {
+        var endOffset = EndFor(settings);
+        using var bytes = ReadFrom(survey.EndOffset, settings, out var read);
+        if (bytes is null)
+        {
+            if (read.Error == ErrorCode.None)
+                survey.SkipTo(Math.Max(survey.EndOffset, endOffset));
+            return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
+        }
+        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+        {
+            if (!batch.IsCrcValid())
+                return ReportDamage(survey.EndOffset);
+            var isVisible = !batch.Header.IsControl && !read.IsAborted(batch.Header);
+            using var records = new RecordReader(batch);
+            while (isVisible && records.MoveNext())
+            {
+                if (records.Current.Offset >= survey.EndOffset && records.Current.Offset < batch.Header.NextOffset)
+                    survey.Add(records.Current.Offset, FactsOf(records.Current, settings));
+            }
+            survey.SkipTo(batch.Header.NextOffset);
+        }
+        return ErrorCode.None;
+    }
+
+    /// <summary>Null if the read has found no batch.</summary>
+    private PooledBuffer? ReadFrom(long offset, ScanSettings settings, out PartitionRead read)
+    {
+        read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
+        using var slice = read.Slice;
+        if (slice is null)
+            return null;
+        var bytes = new PooledBuffer(slice.Length);
+        try
+        {
+            slice.CopyTo(0, bytes.Span);
+            return bytes;
+        }
+        catch (IOException)
+        {
+            bytes.Dispose();
+            throw;
+        }
+    }
+
+    private ErrorCode ReportDamage(long offset)
+    {
+        partition.Faults.ReportDamage(offset);
+        return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
+    }
+
+    /// <summary>Looks into a batch only if the window needs the facts of its records, or compaction has removed some.</summary>
+    /// <param name="position">The scan has met no record from here on, so a gap between here and the next one is real.</param>
+    private void Admit(in RecordBatchView batch, long position, DeliveryWindow window)
     {
         var header = batch.Header;
         var settings = window.Settings.Scan;
         var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
-        if (settings.OrdersByKey || settings.TtlMs is not null || header.RecordCount <= header.LastOffsetDelta)
+        if (settings.LooksIntoBatches || header.RecordCount <= header.LastOffsetDelta)
         {
             using var records = new RecordReader(batch);
             while (records.MoveNext())
@@ -96,35 +145,47 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
                 var record = records.Current;
                 if (window.IsFull)
                     return;
-                window.SkipTo(Math.Min(record.Offset, header.NextOffset), LossReason.Compaction);
-                if (record.Offset == window.EndOffset && record.Offset < header.NextOffset)
-                    window.Admit(
-                        new(record.Offset, source)
-                        {
-                            KeyHash = settings.OrdersByKey && record.Key.HasValue ? Crc32C.Compute(record.Key.Span) : null,
-                            ExpiresAtMs = settings.TtlMs is { } ttlMs ? ExpiryOf(record, ttlMs) : long.MaxValue,
-                        }
-                    );
+                if (record.Offset > window.NextOffset)
+                    window.Skip(position, Math.Min(record.Offset, header.NextOffset), LossReason.Compaction);
+                if (record.Offset == window.NextOffset && record.Offset < header.NextOffset)
+                    window.Admit(new(record.Offset, source, FactsOf(record, settings)));
+                position = Math.Max(position, record.Offset + 1);
+                if (window.NextOffset < position)
+                    return;
             }
             if (records.Fault == RecordFault.None)
-                window.SkipTo(header.NextOffset, LossReason.Compaction);
+                window.Skip(position, header.NextOffset, LossReason.Compaction);
         }
         else
         {
             _uniform = source;
         }
-        AdmitRest(source, window);
+        AdmitRest(source, position, window);
     }
 
-    private static void AdmitRest(SourceBatch source, DeliveryWindow window)
+    private static void AdmitRest(SourceBatch source, long position, DeliveryWindow window)
     {
-        while (window.EndOffset < source.NextOffset && !window.IsFull)
-            window.Admit(new(window.EndOffset, source));
+        while (window.NextOffset >= position && window.NextOffset < source.NextOffset && !window.IsFull)
+            window.Admit(new(window.NextOffset, source, MessageFacts.Unknown));
     }
 
-    /// <summary>A header can only shorten the time of the group. The broker ignores one that is not a number.</summary>
-    private static long ExpiryOf(in RecordView record, long ttlMs)
+    private MessageFacts FactsOf(in RecordView record, ScanSettings settings)
     {
+        var facts = settings.Format?.FactsOf(record) ?? new(record.TimestampMs);
+        return facts with
+        {
+            TtlMs = settings.ReadsTtl ? Math.Min(facts.TtlMs, TtlHeaderOf(record)) : facts.TtlMs,
+            BodyBytes = record.Value.Span.Length,
+            SizeBytes = record.BodySizeBytes,
+            Priority = (byte)Math.Min(facts.Priority, rules.OrdersByPriority ? settings.PriorityMax : 0),
+            KeyHash = settings.OrdersByKey && record.Key.HasValue ? Crc32C.Compute(record.Key.Span) : null,
+        };
+    }
+
+    /// <summary>The broker ignores a header that is not a number.</summary>
+    private static long TtlHeaderOf(in RecordView record)
+    {
+        var ttlMs = long.MaxValue;
         foreach (var header in record.Headers)
         {
             if (
@@ -133,7 +194,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
             )
                 ttlMs = Math.Min(ttlMs, ownMs);
         }
-        return record.TimestampMs < 0 || ttlMs > long.MaxValue - record.TimestampMs ? long.MaxValue : record.TimestampMs + ttlMs;
+        return ttlMs;
     }
 
     /// <summary>
@@ -142,7 +203,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts)
     /// </summary>
     public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes);
 
-    /// <summary>The same for records that are lent, in ascending order.</summary>
+    /// <summary>The same for any records, in ascending order.</summary>
     public RecordData? Read(List<OpenRecord> records) =>
         Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes));
 

@@ -35,6 +35,20 @@ public class QueueRules
 
     public virtual bool WaitsForEarlierOfKey => true;
 
+    /// <summary>A record stays for its whole time to live, which its own can shorten.</summary>
+    public virtual long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue);
+
+    /// <summary>A queue that drops its head keeps as many records as its limit allows.</summary>
+    public virtual bool IsTooLong((long Count, long Bytes) room) => room.Count < 0 || room.Bytes < 0;
+
+    public virtual bool OrdersByPriority => true;
+
+    /// <summary>A record below the delivery mark of a former leader counts as redelivered.</summary>
+    public virtual bool FlagsInherited => true;
+
+    /// <summary>A consumer gets a record only when the next leader would flag it as redelivered.</summary>
+    public virtual bool WaitsForDeliveryMarks => true;
+
     /// <summary>The state does not say when a back-off or a lock began, so a new leader waits for a whole one.</summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 

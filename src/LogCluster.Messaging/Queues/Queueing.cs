@@ -65,7 +65,10 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds, Requester requester) =>
         WithHistoryAsync(
             groupId,
-            _ => IsOfAmqp(groupId) ? Task.FromResult<Fault?>(OwnedByQueue) : Groups.DeleteOffsetsAsync(groupId, topicIds),
+            _ =>
+                Services.Declarations.IsDeclared(groupId)
+                    ? Task.FromResult<Fault?>(OwnedByQueue)
+                    : Groups.DeleteOffsetsAsync(groupId, topicIds),
             id => topicIds?.Contains(id.TopicId) == false ? null : -1,
             requester
         );
@@ -73,15 +76,13 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <summary>The coordinator refuses a reset beside members. Only the states know of the consumers of AMQP.</summary>
     private Fault? FaultOfReset(string groupId, ShareProgress progress)
     {
-        if (!IsOfAmqp(groupId) || Services.Image.IsHeld(groupId))
+        if (!Services.Declarations.IsDeclared(groupId) || Services.Image.IsHeld(groupId))
             return null;
         var (error, states) = progress;
         return states.Any(one => one.State.Notes is { IsConsumed: true }) ? Consumed
             : error.IsRetriable() ? new(error, "The state of the AMQP queue cannot be read, so it may have consumers.")
             : null;
     }
-
-    private bool IsOfAmqp(string groupId) => Services.Image.ConfigOfGroup(groupId, Services.Config).AmqpQueueId.Length > 0;
 
     /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
     /// <param name="targetOf">The new start offset; null if the partition stays as it is.</param>

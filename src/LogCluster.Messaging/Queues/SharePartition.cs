@@ -3,17 +3,17 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>
-/// One partition as a queue of one share group (KIP-932), for one leader epoch: the driver of a <see cref="DeliveryWindow"/>.
+/// One partition as a queue of one share group (KIP-932), for one leader epoch: the driver of a <see cref="DeliveryWindow"/> on a log.
 /// <code>
 /// a request   acknowledges or acquires in the window, under the lock, and waits in StoreAsync before it responds
-/// the loop    takes the changes of all members from the window, and writes them to the share coordinator, one write at a time
+/// consumers   of a declared queue are served in Drive, under the same lock
+/// the loop    takes the changes of all holders from the window, and writes them to the share coordinator, one write at a time
 /// </code>
 /// So no member learns of a change that a new leader would not know. The coordinator fences the writes of a former leader. A share
 /// partition that is closed or fenced is never repaired: the table loads a new one. Thread-safe.
@@ -21,14 +21,10 @@ namespace LogCluster.Messaging.Queues;
 /// The loop also times the broker. If it comes late, because the process stood still or a write hung, then members could not acknowledge
 /// either, and their locks are excused.
 /// </para>
-/// <para>
-/// A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens. A window may
-/// grow to the size of the memory that is still free in the node's budget. So busy queues converge on equal parts, and leave one over
-/// (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches").
-/// </para>
+/// <para>A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens.</para>
 /// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
-public sealed class SharePartition(QueueGroup group, Partition partition, QueueServices services)
+public sealed class SharePartition
 {
     /// <summary>A busy queue looks this often for expired records. One that rests does so no more often.</summary>
     private const int TickMs = 1_000;
@@ -44,29 +40,23 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>The memory of a loaded queue without records, with its loops and its part of a group.</summary>
     private const int EmptyBytes = 5_000;
 
-    /// <summary>A scan stops at so many available records, unless a member wants more.</summary>
-    private const int ReadAheadRecords = 1_000;
-
-    /// <summary>Limits the time under the lock when the log has nothing but aborted or expired records.</summary>
-    private const int ScansPerCallMax = 16;
-
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>Guards the window and all mutable fields.</summary>
     private readonly Lock _lock = new();
 
-    /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
-    private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
+    private readonly QueueServices _services;
+    private readonly StoredQueue _state;
+    private readonly WindowFeeder _feeder;
 
     /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
-    private readonly long _createdAt = services.Time.GetTimestamp();
+    private readonly long _createdAt;
 
-    private readonly PartitionWatch _watch = new(partition, services.Time);
-    private readonly MemoryCharge _memory = new(services.Runtime.Budgets.Queues);
+    private readonly PartitionWatch _watch;
+    private readonly MemoryCharge _memory;
 
     /// <summary>The number of completed writes.</summary>
-    private readonly OffsetMonitor _stored = new(services.Time);
+    private readonly OffsetMonitor _stored;
 
     /// <summary>Null until the state is loaded.</summary>
     private DeliveryWindow? _window;
@@ -87,66 +77,75 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
     private long _loopDueMs;
 
-    /// <summary>True until the first write, which stores the start offset and the counts of this leader, and for a new use.</summary>
-    private bool _mustWrite = true;
-
     /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
     private bool _hasWaitingFetches;
 
-    /// <summary>When it rests, unless a member gets records before.</summary>
+    /// <summary>When it rests, unless a holder gets records before.</summary>
     private long _restAtMs;
-    private (bool IsConsumed, bool IsForDelays) _use;
+    private bool _wasConsumed;
+    private volatile Action? _wakeConsumers;
 
-    public ShareKey Key { get; } = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
+    public SharePartition(QueueGroup group, Partition partition, QueueServices services)
+    {
+        (Group, Source, _services) = (group, partition, services);
+        Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
+        Log = new(partition, services.Excerpts, services.Rules);
+        _feeder = new(Log, services.Runtime.Budgets.Queues);
+        _state = new(this, services);
+        _createdAt = services.Time.GetTimestamp();
+        _watch = new(partition, services.Time);
+        _memory = new(services.Runtime.Budgets.Queues);
+        (_stored, Offers, DeadLettersPending) = (new(services.Time), new(services.Time), new(services.Time));
+    }
 
-    public QueueGroup Group => group;
+    public ShareKey Key { get; }
 
-    /// <summary>Why its dead letters wait; null if they do not.</summary>
-    public string? WaitReason { get; set; }
+    public QueueGroup Group { get; }
 
-    /// <summary>The dead letters that may be on their way, sent by this leader or a former one.</summary>
-    public QueueNotes.StoredShipment? InFlight { get; private set; }
+    public Partition Source { get; }
+
+    public QueueLogReader Log { get; }
+
+    /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
+    public LeaderEpoch Epoch => _state.Epoch;
+
+    /// <inheritdoc cref="DeadRecords.WaitReason"/>
+    public string? WaitReason
+    {
+        get => _window?.Dead.WaitReason;
+        set => _window?.Dead.WaitReason = value;
+    }
+
+    /// <inheritdoc cref="DeadRecords.InFlight"/>
+    public QueueNotes.StoredShipment? InFlight => _window?.Dead.InFlight;
 
     /// <summary>The memory of those dead letters, as records and as a batch.</summary>
     public int ShipmentBytes { get; set; }
 
-    /// <summary>Advances as long as there are dead letters to ship.</summary>
-    public OffsetMonitor DeadLettersPending { get; } = new(services.Time);
-
-    public Partition Source => partition;
+    /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
+    public OffsetMonitor DeadLettersPending { get; }
 
     /// <summary>Its window is far larger than it could grow now. At rest it then gives up records that wait for their keys.</summary>
-    public bool HasSurplus => _memory.Bytes > 2 * (services.Runtime.Budgets.Queues.FreeBytes + EmptyBytes);
-
-    public QueueLogReader Log { get; } = new(partition, services.Excerpts);
+    public bool HasSurplus => _memory.Bytes > 2 * (_services.Runtime.Budgets.Queues.FreeBytes + EmptyBytes);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
-    public OffsetMonitor Offers { get; } = new(services.Time);
+    public OffsetMonitor Offers { get; }
 
-    public bool IsClosed => _stored.IsClosed || !partition.Producing.CanAppendAs(_epoch);
+    public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
 
     /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;
 
-    /// <summary>A former leader may have lent the records below this offset; -1 if there was none.</summary>
-    public long InheritedEndOffset { get; private set; }
+    /// <inheritdoc cref="StoredQueue.InheritedEndOffset"/>
+    public long InheritedEndOffset => _state.InheritedEndOffset;
 
     /// <summary>All records below this offset are done, also for the next leader.</summary>
-    public long StoredStartOffset { get; private set; }
-
-    /// <summary>The state that the borrower of records keeps with that of the queue.</summary>
-    public ReadOnlyMemory<byte> BorrowerNotes { get; private set; }
-
-    /// <summary>The records that the borrower is done with, but has only in its notes. They do not count as lag.</summary>
-    public long DoneByBorrower { get; set; }
+    public long StoredStartOffset => _state.StartOffset;
 
     /// <summary>The simulator must not let other code overtake the calling thread.</summary>
     internal bool IsLockHeld => _lock.IsHeldByCurrentThread;
 
-    private bool HasNewNotes =>
-        InFlight != _written.Notes?.InFlight || !BorrowerNotes.Span.SequenceEqual((_written.Notes?.OfBorrower ?? default).Span);
-
-    private long MonotonicMs => (long)services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
+    private long MonotonicMs => (long)_services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
 
     /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
     public async Task RunAsync()
@@ -155,17 +154,17 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         for (_watch.Mark(); error == ErrorCode.None && !IsClosed && !Use(MustReload); _watch.Mark())
         {
             var change = Use(NextChange);
-            if (Use(window => window.Archiving.Count > 0 || InFlight is not null))
+            if (Use(window => InFlight is not null || (!window.Settings.HasRouter && window.Dead.WaitingCount > 0)))
                 DeadLettersPending.Advance(DeadLettersPending.Current + 1);
             if (change is not null)
                 error = await WriteAsync(change);
             else
                 await _watch.WaitAsync(Use(ScheduleLoop), Use(WaitsForRecords));
         }
-        var hasCoordinator = services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
-        NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || MayPass(error));
+        var hasCoordinator = _services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
+        NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || StoredQueue.MayPass(error));
         if (_window is null)
-            await PauseAsync(error == ErrorCode.InvalidRequest ? 10 * RetryPause : services.PauseFactor * RetryPause);
+            await PauseAsync((error == ErrorCode.InvalidRequest ? 10 : _services.PauseFactor) * StoredQueue.RetryPause);
     }
 
     public void Close()
@@ -176,12 +175,13 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         DeadLettersPending.Close();
         lock (_lock)
             _memory.Set(0);
+        _wakeConsumers?.Invoke();
     }
 
     /// <summary>Wakes the loop if the group has other settings than in its last round.</summary>
     public void FollowSettings()
     {
-        if (!ReferenceEquals(_roundSettings, group.Settings))
+        if (!ReferenceEquals(_roundSettings, Group.Settings))
             Wake();
     }
 
@@ -200,10 +200,10 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
             var hasMoved = false;
             var taken = Use(window =>
             {
-                var endOffset = window.EndOffset;
-                error = Fill(window, Math.Min(limits.Records, window.Settings.LocksMax), readsAhead: true);
-                hasMoved = window.EndOffset > endOffset;
-                return IsOutdated(window) ? null : window.Acquire(memberId, limits);
+                var nextOffset = window.NextOffset;
+                error = _feeder.Fill(window, new(Math.Min(limits.Records, window.Settings.LocksMax), IsForHolder: true));
+                hasMoved = window.NextOffset != nextOffset;
+                return IsOutdated(window) ? null : window.Members.Acquire(memberId, limits);
             });
             Invariant.Check(taken is null || (taken.MemberId == memberId && taken.HeldCount == taken.Records.Count));
             _hasWaitingFetches |= taken is null;
@@ -219,88 +219,96 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         }
     }
 
-    /// <summary>Completes when the state is loaded and this leader has stored it; with false if it closes before.</summary>
-    public async Task<bool> WaitUntilLoadedAsync() => await _stored.WaitForAsync(1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
-
-    /// <summary>
-    /// Lends the next records, which may leave at once. If they are fewer than wanted, <see cref="Offers"/> or the high watermark advance
-    /// when there are more. The first record may exceed the bytes, which count as they are in the log.
-    /// </summary>
-    public List<OpenRecord> Lend(int countMax, long bytesMax) =>
-        Use(window =>
-        {
-            var lent = new List<OpenRecord>();
-            _ = Fill(window, countMax, readsAhead: true);
-            for (var bytes = 0L; lent.Count < countMax && bytes < bytesMax && window.Lend() is { } record; )
-            {
-                lent.Add(record);
-                bytes += record.Batch.SizeBytes / record.Batch.OffsetCount;
-            }
-
-            _hasWaitingFetches |= window.AvailableCount == 0;
-            // The loop must shrink the window again, or go on with a scan that has found nothing so far.
-            if (lent.Count > 0 ? IsResting(window) : MustScan(window, wanted: 1))
-                Wake();
-            if (lent.Count > 0)
-                _restAtMs = MonotonicMs + RestAfterMs;
-            return lent;
-        })!;
-
-    /// <summary>Ends loans. The result holds only after <see cref="StoreAsync"/>.</summary>
-    public void Settle(List<(long Offset, Settlement Settlement)> loans) =>
-        Use(window =>
-        {
-            foreach (var (offset, settlement) in loans)
-                window.Settle(offset, settlement);
-            return true;
-        });
-
-    /// <summary>Archives all records that wait for a consumer. The result holds only after <see cref="StoreAsync"/>.</summary>
-    public void Purge(long belowOffset = long.MaxValue) =>
-        Change(window => window.Purge(Math.Min(belowOffset, Log.EndFor(window.Settings.Scan))));
-
-    /// <inheritdoc cref="DeliveryWindow.ArchiveAhead"/>
-    public void ArchiveAhead(long offset) => Change(window => window.ArchiveAhead(offset, deliveryCount: 1));
-
-    /// <inheritdoc cref="DeliveryWindow.StateOf"/>
-    public RecordState StateOf(long offset) => Use(window => window.StateOf(offset));
-
-    /// <summary>They are stored no earlier than the changes so far.</summary>
-    public void SetBorrowerNotes(ReadOnlyMemory<byte> notes) => Change(_ => BorrowerNotes = notes);
-
-    /// <summary>Stores how the borrower is used, from which the group gets its verdict. One call at a time.</summary>
-    public void SetUse((bool IsConsumed, bool IsForDelays) use)
-    {
-        if (use != _use)
-            Change(_ => (_use, _mustWrite) = (use, true));
-    }
-
-    public void Undo(Acquisition acquisition) => Change(window => window.Undo(acquisition));
+    public void Undo(Acquisition acquisition) => Change(window => window.Members.Undo(acquisition));
 
     /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements) =>
-        Use<ErrorCode?>(window => window.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
+        Use<ErrorCode?>(window => window.Members.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
 
-    public void ReleaseAll(string memberId) => Change(window => window.ReleaseAll(memberId));
+    public void ReleaseAll(string memberId) => Change(window => window.Members.ReleaseAll(memberId));
 
     /// <summary>The broker has hindered the member, so its current locks end without using an attempt.</summary>
-    public void Excuse(string memberId) => Change(window => window.Excuse(memberId));
+    public void Excuse(string memberId) => Change(window => window.Members.Excuse(memberId));
+
+    /// <summary>Completes when the state is loaded and this leader has stored it; with false if it closes before.</summary>
+    /// <param name="wake">Called, on any thread, when it closes, or somebody else changes what the consumers can get.</param>
+    public async Task<bool> AttachConsumersAsync(Action wake)
+    {
+        _wakeConsumers = wake;
+        return await _stored.WaitForAsync(1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
+    }
+
+    /// <summary>
+    /// Runs the commands of the attached consumers on the window, at the current time. Their changes gather until somebody calls
+    /// <see cref="StoreAsync"/>, except for the marks that deliveries wait for.
+    /// </summary>
+    public T Drive<T>(Func<DeliveryWindow, T> commands)
+    {
+        lock (_lock)
+        {
+            var window = Advance(_window!);
+            var (before, wasResting) = ((window.Consumers.AttemptCount, window.Consumers.Exist), IsResting(window));
+            var result = commands(window);
+            var hasDelivered = window.Consumers.AttemptCount > before.AttemptCount;
+            if (hasDelivered)
+                _restAtMs = MonotonicMs + RestAfterMs;
+            // A loop that rests must learn to rest again.
+            if (window.Marks?.HasChanges == true || (hasDelivered && wasResting) || before.Exist != window.Consumers.Exist)
+                Wake();
+            AfterUse(window);
+            return result;
+        }
+    }
+
+    /// <summary>Reads some of the log into the window, within <see cref="Drive"/>. True if another call would read more.</summary>
+    public bool Fill(FillRequest request)
+    {
+        Invariant.Check(_lock.IsHeldByCurrentThread && _window is not null);
+        if (_feeder.Fill(_window, request) == ErrorCode.None)
+            return _feeder.HasWork(_window, request);
+        // The loop tries again in each tick, and wakes the consumers when it has succeeded.
+        Wake();
+        return false;
+    }
+
+    /// <summary>The exact delivery marks of a closed share partition, for its successor; null if the stored ones say no less.</summary>
+    public MarksHandover? Handover()
+    {
+        Invariant.Check(_stored.IsClosed);
+        lock (_lock)
+        {
+            return _window?.Consumers.ExactMarks() is [_, ..] exact && !exact.SequenceEqual(_written.Notes!.DeliveryMarks)
+                ? new(_written.StateEpoch, _state.FirstSerial, _written.Notes.Serial, exact)
+                : null;
+        }
+    }
+
+    /// <summary>Takes the exact marks of a former leader, if that has made the last write before the load.</summary>
+    public void TakeOver(MarksHandover handover)
+    {
+        if (_state.WasLastWrittenBy(handover))
+            Change(window => window.Marks?.Narrow(handover.Marks));
+    }
 
     /// <summary>Checks that the state was not reset or deleted, which may happen while the group has no member.</summary>
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
-    /// <summary>The first dead records, by offset.</summary>
+    /// <summary>The first records that wait for the dead-letter topic, by offset.</summary>
     public List<QueueNotes.DeadLetter> NextDeadLetters(int countMax) =>
-        Use(window => window.Archiving.Take(countMax).Select(record => record.ToDeadLetter()).ToList())!;
+        Use<List<QueueNotes.DeadLetter>>(window =>
+            window.Settings.HasRouter
+                ? []
+                : [.. window.Dead.Waiting.Take(countMax).OrderBy(record => record.Offset).Select(record => record.ToDeadLetter())]
+        )!;
 
-    public void SetInFlight(QueueNotes.StoredShipment? shipment) => Change(_ => InFlight = shipment);
+    public void SetInFlight(QueueNotes.StoredShipment? shipment) => Change(window => window.Dead.InFlight = shipment);
 
     /// <summary>Archives dead records and ends their shipment, in one write.</summary>
     public void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters) =>
         Change(window =>
         {
-            InFlight = null;
-            letters.ForEach(letter => window.CompleteArchiving(letter, haveDeadLetters));
+            window.Dead.InFlight = null;
+            letters.ForEach(letter => window.CompleteArchiving(letter.Offset, (DeathReason)letter.Reason, haveDeadLetters));
         });
 
     /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
@@ -308,7 +316,7 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     {
         long needed;
         lock (_lock)
-            needed = _writeCount + (_window?.HasChanges == true || HasNewNotes ? 1 : 0);
+            needed = _writeCount + (_window is not null && HasChanges(_window) ? 1 : 0);
         Wake();
         return await _stored.WaitForAsync(needed, StoreTimeout) switch
         {
@@ -322,81 +330,31 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
     public QueueFigures? Measure() =>
         Use(window =>
         {
-            var open = Math.Max(0, partition.HighWatermark.Current - window.StartOffset - window.DoneCount - DoneByBorrower);
+            var undecided = Math.Max(0, Source.HighWatermark.Current - Log.EndFor(window.Settings.Scan));
             var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs
-                ? Math.Max(0, services.Runtime.WallClockMs - writtenMs)
+                ? Math.Max(0, _services.Runtime.WallClockMs - writtenMs)
                 : 0;
             return new QueueFigures(
-                Math.Max(0, open - HeldCount(window) - window.WaitingCount),
-                HeldCount(window),
+                window.ReadyCount + undecided,
+                window.AcquiredCount,
                 window.WaitingCount,
-                window.DeadCount,
+                window.Dead.TotalCount,
                 ageMs
             );
         });
 
-    /// <summary>An AMQP queue restores its own state. Its deletion removes first the state, then the group, and last the topic.</summary>
-    private bool MustHaveState(MetadataImage image) =>
-        image.FindTopic(Key.Partition.TopicId) is not null
-        && image.ConfigOfGroup(Key.GroupId, services.Config).AmqpQueueId.Length == 0
-        && !OwnsAmqpTopic(image);
-
-    private bool OwnsAmqpTopic(MetadataImage image) => image.ConfigsOf(ConfigResource.Topic(Key.GroupId)).ContainsKey("amqp.queue.id");
-
     private async Task<ErrorCode> LoadAsync()
     {
-        var (error, state) = await services.States.ReadAsync(Key, _epoch.Value);
-        if (error == ErrorCode.InvalidRequest && MustHaveState(services.Image))
-            group.OnStuck(partition.TopicPartition, "it has no state there; if that lasts, stop its members and reset its offsets");
-        if (
-            error == ErrorCode.None
-            && services.Rules.FollowsTruncation
-            && QueueTruncation.FindDivergence(state, partition.Log) is { } offset
-        )
-            (error, state) = await TruncateAsync(state, offset);
-        if (error != ErrorCode.None)
-            return error;
-        var settings = group.Settings;
-        var startOffset = state.StartOffset >= 0 ? state.StartOffset : Log.FirstOffset(settings.OffsetReset, services.Runtime.WallClockMs);
-        var window = new DeliveryWindow(state with { StartOffset = startOffset }, settings, services.Rules, group);
+        var (error, window, state) = await _state.LoadAsync();
         lock (_lock)
         {
             Invariant.Check(_window is null && _writeCount == 0);
-            _window = window;
-            BorrowerNotes = state.Notes?.OfBorrower ?? default;
-            // A loss of power may take the state. But a group that is as old as its topic was served by each earlier leader.
-            var isFirst = state is { Notes: null, StartOffset: < 0 } && (_epoch.Value == 0 || !OwnsAmqpTopic(services.Image));
-            InheritedEndOffset = isFirst ? -1 : partition.Log.LogEndOffset;
-            _loopDueMs = MonotonicMs;
-            _written = state with
-            {
-                Ranges = [],
-                Notes = new() { Serial = LastSerialOf(state) },
-            };
-            if (state.Notes?.InFlight is { } shipment && !shipment.DeadLetters.TrueForAll(letter => IsDone(letter.Offset)))
-                InFlight = shipment;
+            (_window, _written, _loopDueMs) = (window, state, MonotonicMs);
         }
-        return ErrorCode.None;
-
-        bool IsDone(long offset) =>
-            offset < startOffset || state.Ranges.Any(range => range.IsDone && range.First <= offset && offset <= range.Last);
+        return error;
     }
 
-    /// <summary>Skips one serial number, because the last write of the predecessor may still be on its way.</summary>
-    private static long LastSerialOf(ShareState loaded) => (loaded.Notes?.Serial ?? 0) + 1;
-
-    private async Task<(ErrorCode Error, ShareState State)> TruncateAsync(ShareState state, long offset)
-    {
-        var truncated = QueueTruncation.Truncate(state with { LeaderEpoch = _epoch.Value }, offset, LastSerialOf(state) + 1, partition.Log);
-        // The log of a former leader proves nothing.
-        var error = IsClosed ? ErrorCode.NotLeaderOrFollower : await WriteAsync(truncated);
-        if (error != ErrorCode.None)
-            return (error, state);
-        group.OnTruncated(partition.TopicPartition, offset);
-        if (QueueTruncation.OpenCountFrom(state, offset) is > 0 and var lost)
-            group.OnLost(LossReason.Truncation, lost);
-        return (error, truncated);
-    }
+    private bool HasChanges(DeliveryWindow window) => window.HasChanges || InFlight != _written.Notes!.InFlight;
 
     /// <summary>
     /// The next write to the coordinator: the changed ranges, with the start offset and the counts. If nothing has changed it is null, or
@@ -408,162 +366,143 @@ public sealed class SharePartition(QueueGroup group, Partition partition, QueueS
         _loopDueMs = _roundMs = MonotonicMs;
         _roundSettings = window.Settings;
         // Finds expired and dead records, and the age of the oldest, without any fetch.
-        _ = Fill(window, wanted: 1, readsAhead: !IsResting(window));
-        if (IsResting(window) && !MustScan(window, wanted: 1))
-            window.Shrink(keptCount: HasSurplus ? AffordableCount(window) : int.MaxValue);
-        var last = _written.Notes!;
-        var waitReason = window.Archiving.Count > 0 ? WaitReason ?? "" : "";
+        _ = _feeder.Fill(window, FillRequest.Head with { IsForHolder = !IsResting(window) });
+        if (IsResting(window))
+            Rest(window);
+        var (last, notes) = (_written.Notes!, DescribeUse(window));
         var isSame =
-            !_mustWrite
-            && !window.HasChanges
-            && last.WaitReason == waitReason
-            && !HasNewNotes
-            && (last.Acquired, last.Waiting, last.Dead) == (HeldCount(window), window.WaitingCount, window.DeadCount);
+            _writeCount > 0
+            && !HasChanges(window)
+            && (last.WaitReason, last.IsConsumed, last.WaitsForExpiry) == (notes.WaitReason, notes.IsConsumed, notes.WaitsForExpiry)
+            && (last.Acquired, last.Waiting, last.Dead) == (window.AcquiredCount, window.WaitingCount, window.Dead.TotalCount);
         _written = _written.Ranges.Count > 0 ? _written with { Ranges = [] } : _written;
         if (isSame && MonotonicMs < _verifyAtMs)
             return null;
         Invariant.Check(_stored.Current == _writeCount);
         _writeCount++;
         _verifyAtMs = MonotonicMs + VerifyIntervalMs;
-        _mustWrite = false;
         if (isSame)
             return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
-        Invariant.Check(window.StartOffset >= _written.StartOffset);
-        var locks = window.ListLocks();
-        _written = new(
-            _written.StateEpoch,
-            _epoch.Value,
-            window.StartOffset,
-            (int)Math.Min(window.DoneCount + DoneByBorrower, int.MaxValue)
-        )
+        var startOffset = window.StartOffset;
+        Invariant.Check(startOffset >= _written.StartOffset);
+        notes.Serial = last.Serial + 1;
+        QueueTruncation.Mark(notes, window.KnownEndOffset, Source.Log);
+        _written = new(_written.StateEpoch, Epoch.Value, startOffset, int.CreateSaturating(window.DoneCount))
         {
-            Ranges = window.TakeChanges(),
-            Notes = new()
-            {
-                Serial = last.Serial + 1,
-                Acquired = HeldCount(window),
-                Waiting = window.WaitingCount,
-                Dead = window.DeadCount,
-                InFlight = InFlight,
-                OfBorrower = BorrowerNotes,
-                IsConsumed = _use.IsConsumed,
-                IsForDelays = _use.IsForDelays,
-                WaitReason = waitReason,
-                ListsLocks = locks is not null,
-                Locks = locks ?? [],
-            },
+            Ranges = window.TakeChanges(notes),
+            Notes = notes,
         };
-        QueueTruncation.Mark(_written.Notes, window.KnownEndOffset, partition.Log);
         return _written;
+    }
+
+    private void Rest(DeliveryWindow window)
+    {
+        window.Consumers.Rest();
+        if (!_feeder.HasWork(window, FillRequest.Head))
+            window.Shrink(keptCount: HasSurplus ? _feeder.AffordableCount(window) : int.MaxValue);
+    }
+
+    /// <summary>The notes from which the group gets its verdict.</summary>
+    private QueueNotes DescribeUse(DeliveryWindow window)
+    {
+        var settings = window.Settings;
+        _wasConsumed |= window.Consumers.Exist;
+        return new()
+        {
+            WaitReason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason ?? "" : "",
+            IsConsumed = window.Consumers.Exist || settings.ForwardsAll,
+            WaitsForExpiry = !_wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
+        };
     }
 
     private async Task<ErrorCode> WriteAsync(ShareState change)
     {
-        while (true)
-        {
-            var error = await services.States.WriteAsync(Key, change);
-            if (error == ErrorCode.None)
-            {
-                StoredStartOffset = Math.Max(StoredStartOffset, change.StartOffset);
-                _stored.Advance(_writeCount);
-            }
-
-            if (!MayPass(error) || IsClosed)
-                return error;
-            await PauseAsync(services.PauseFactor * RetryPause);
-        }
-    }
-
-    private static int HeldCount(DeliveryWindow window) => window.AcquiredCount + window.LentCount;
-
-    private static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
-
-    /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
-    private int AffordableCount(DeliveryWindow window)
-    {
-        var count = (window.OpenCount + (services.Runtime.Budgets.Queues.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
-        return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, DeliveryWindow.OpenRecordsMax);
-    }
-
-    /// <summary>Reads the log into the window until so many records are available, and it has all that a former leader knew.</summary>
-    private ErrorCode Fill(DeliveryWindow window, int wanted, bool readsAhead)
-    {
-        var error = ErrorCode.None;
-        var affordable = AffordableCount(window);
-        window.Capacity = readsAhead || window.HasStoredAhead ? affordable : Math.Min(affordable, ReadAheadRecords);
-        try
-        {
-            for (var i = 0; i < ScansPerCallMax && error == ErrorCode.None && MustScan(window, wanted); i++)
-            {
-                error = Log.Scan(window, readsAhead ? Math.Max(wanted, ReadAheadRecords) : wanted);
-                Advance(window);
-            }
+        var error = await _state.WriteAsync(change);
+        if (error != ErrorCode.None)
             return error;
-        }
-        catch (IOException)
-        {
-            return ErrorCode.KafkaStorageError;
-        }
+        bool wasAwaited;
+        lock (_lock)
+            wasAwaited = _window!.Marks?.EndWrite() == true;
+        _stored.Advance(_writeCount);
+        if (wasAwaited)
+            _wakeConsumers?.Invoke();
+        return error;
     }
 
     /// <summary>The group has other settings for the records that enter the window.</summary>
-    private bool IsOutdated(DeliveryWindow window) => group.Settings.Scan != window.Settings.Scan;
+    private bool IsOutdated(DeliveryWindow window) => Group.Settings.Scan != window.Settings.Scan;
 
     /// <summary>An outdated window is loaded again, but only when its locks have ended, because they may not be stored.</summary>
-    private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { AcquiredCount: 0, HasChanges: false };
+    private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { Members.HeldCount: 0, HasChanges: false };
 
     /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
     private TimeSpan ScheduleLoop(DeliveryWindow window)
     {
-        long sleepMsMax = window.AcquiredCount > 0 ? window.Settings.StallMs : TickMs;
-        if (IsResting(window) && !MustScan(window, wanted: 1))
-            sleepMsMax = Math.Clamp(window.NextExpiryMs - services.Runtime.WallClockMs, TickMs, SleepMsMax);
+        long sleepMsMax = window.Members.HeldCount > 0 ? window.Settings.StallMs : TickMs;
+        if (IsResting(window) && !_feeder.HasWork(window, FillRequest.Head))
+            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.WallClockMs, TickMs, SleepMsMax);
         var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, sleepMsMax);
         _loopDueMs = MonotonicMs + sleepMs;
         return TimeSpan.FromMilliseconds(sleepMs);
     }
 
     /// <summary>Judged at the start of the loop's round, so that it shrinks the window before it sleeps.</summary>
-    private bool IsResting(DeliveryWindow window) => window.AcquiredCount == 0 && _roundMs >= _restAtMs;
+    private bool IsResting(DeliveryWindow window) => window.Members.HeldCount == 0 && _roundMs >= _restAtMs;
 
     private bool WaitsForRecords(DeliveryWindow window) => IsResting(window) && window is { AvailableCount: 0, HasRoom: true };
 
-    private bool MustScan(DeliveryWindow window, int wanted) =>
-        (window.AvailableCount < wanted || window.HasStoredAhead) && window.HasRoom && window.EndOffset < Log.EndFor(window.Settings.Scan);
-
-    private void Advance(DeliveryWindow window)
+    /// <summary>Brings the window to the current time and settings.</summary>
+    private DeliveryWindow Advance(DeliveryWindow window)
     {
         Invariant.Check(_writeCount - _stored.Current is 0 or 1 && _written.Notes is not null);
+        // An outdated window waits for its locks to end, so a renewal would stall all other workers.
+        var settings = Group.Settings;
+        if (settings.Scan == window.Settings.Scan)
+            window.Settings = settings;
+        else if (window.Settings.AllowsRenewal)
+            window.Settings = window.Settings with { AllowsRenewal = false };
         var monotonicMs = MonotonicMs;
         if (monotonicMs - _loopDueMs > window.Settings.StallMs)
-            window.Excuse(memberId: null);
-        window.Advance(monotonicMs, services.Runtime.WallClockMs, partition.Log.LogStartOffset);
+            window.Members.Excuse(memberId: null);
+        var before = TimersOf(window);
+        window.Advance(monotonicMs, _services.Runtime.WallClockMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
+        // The loop may be about to sleep, and would miss the end of a lock or a back-off.
+        if (before != TimersOf(window))
+            Wake();
+        return window;
+
+        // The consumers of a declared queue see to it that expired records are stored.
+        static (int, int, long) TimersOf(DeliveryWindow window) =>
+            (window.Settings.HasRouter ? 0 : window.AvailableCount, window.Members.HeldCount, window.NextDueMs);
     }
 
-    /// <summary>Runs on the window at the current time. Returns the default before there is one.</summary>
+    private void AfterUse(DeliveryWindow window)
+    {
+        _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
+        if (_hasWaitingFetches && window.AvailableCount > 0 && window.Members.HeldCount < window.Settings.LocksMax)
+        {
+            _hasWaitingFetches = false;
+            Offers.Advance(Offers.Current + 1);
+        }
+    }
+
+    /// <summary>Runs on the window at the current time, for anybody but the consumers. Returns the default before there is one.</summary>
     private T? Use<T>(Func<DeliveryWindow, T> use)
     {
         lock (_lock)
         {
             if (_window is not { } window)
                 return default;
-            // An outdated window waits for its locks to end, so a renewal would stall all other workers.
-            var settings = group.Settings;
-            window.Settings = settings.Scan == window.Settings.Scan ? settings : window.Settings with { AllowsRenewal = false };
-            var shape = (window.AvailableCount, window.AcquiredCount);
-            Advance(window);
-            // The loop may be about to sleep, and would miss the end of a lock or a back-off.
-            if (shape != (window.AvailableCount, window.AcquiredCount))
-                Wake();
-            var result = use(window);
-            _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
-            if (_hasWaitingFetches && window.AvailableCount > 0 && window.AcquiredCount < window.Settings.LocksMax)
-            {
-                _hasWaitingFetches = false;
-                Offers.Advance(Offers.Current + 1);
-            }
+            var (shape, settings) = (ShapeOf(window), window.Settings);
+            var result = use(Advance(window));
+            AfterUse(window);
+            if (_wakeConsumers is { } wake && (shape != ShapeOf(window) || !ReferenceEquals(settings, window.Settings)))
+                wake();
             return result;
         }
+
+        static (int, int, int, long) ShapeOf(DeliveryWindow window) =>
+            (window.AvailableCount, window.OpenCount, window.Dead.WaitingCount, window.Dead.TotalCount);
     }
 
     private void Change(Action<DeliveryWindow> change)

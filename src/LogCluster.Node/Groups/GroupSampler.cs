@@ -154,7 +154,7 @@ public sealed class GroupSampler(
             {
                 IsRebalancing = GroupSample.IsRebalance(Summary.State),
                 IsHeld = Summary.IsHoldEffective,
-                ExpectedDelayMs = Partitions.Exists(id => States?[id].Notes is { IsForDelays: true })
+                ExpectedDelayMs = Partitions.Exists(id => States?[id].Notes is { WaitsForExpiry: true })
                     ? long.MaxValue
                     : Summary.ExpectedDelayMs,
             };

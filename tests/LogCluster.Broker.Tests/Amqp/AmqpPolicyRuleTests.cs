@@ -51,7 +51,9 @@ public sealed class AmqpPolicyRuleTests
         Assert.Equal((7, "own", null), Terms());
 
         (long?, string?, long?) Terms() =>
-            _topology.Queues.Select(one => (one.Terms.MessageTtlMs, one.Terms.DeadLetterExchange, one.Terms.LengthMax)).Single();
+            _topology
+                .Queues.Select(one => (one.Terms.Declaration.TtlMs, one.Terms.DeadLetterExchange, one.Terms.Declaration.Length?.CountMax))
+                .Single();
     }
 
     [Theory]

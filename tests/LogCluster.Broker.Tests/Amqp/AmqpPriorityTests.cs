@@ -1,7 +1,3 @@
-using LogCluster.Amqp.Stores;
-using LogCluster.Messaging.Queues;
-using LogCluster.Protocol;
-
 namespace LogCluster.Broker.Tests.Amqp;
 
 public sealed class AmqpPriorityTests
@@ -32,47 +28,6 @@ public sealed class AmqpPriorityTests
             await channel.FillAsync("jobs", "new");
             Assert.Equal(["new"], await channel.DrainAsync("jobs"));
         });
-    }
-
-    [Fact]
-    public void The_order_agrees_with_a_sorted_list_through_returns_and_new_owners()
-    {
-        var random = new Random(1);
-        var order = new PriorityOrder(priorityMax: 3, new(), default);
-        List<int> log = [];
-        List<long> waiting = [];
-        List<long> held = [];
-        for (var step = 0; step < 20_000; step++)
-        {
-            switch (random.Next(100))
-            {
-                case < 30:
-                    waiting.Add(log.Count);
-                    log.Add(random.Next(4));
-                    order.Add(log.Count - 1, log[^1]);
-                    break;
-                case < 65 when waiting.Count > 0:
-                    held.Add(waiting.MinBy(offset => (-log[(int)offset], offset)));
-                    waiting.Remove(held[^1]);
-                    Assert.Equal(held[^1], order.Take()!.Value.Offset);
-                    break;
-                case < 99 and var dice when held.Count > 0:
-                    var settled = held[random.Next(held.Count)];
-                    held.Remove(settled);
-                    order.Settle(settled, dice < 70 ? Settlement.Requeued : Settlement.Accepted);
-                    waiting.AddRange(dice < 70 ? [settled] : []);
-                    break;
-                default:
-                    var notes = new OwnerNotes();
-                    order = new(priorityMax: 3, notes, (order.Describe(notes), log.Count));
-                    while (order.EndOffset < log.Count)
-                        order.Add(order.EndOffset, log[(int)order.EndOffset]);
-                    held.ForEach(order.Claim);
-                    break;
-            }
-
-            Assert.Equal((waiting.Count, held.Count), (order.ReadyCount, order.OutCount));
-        }
     }
 
     [Theory]

@@ -28,8 +28,7 @@ public sealed class AmqpRestartTests
         broker.RunAmqp(async channel =>
         {
             Assert.True(await channel.PublishAsync("amq.fanout", "", "new"));
-            // Acknowledgements are replicated, but not flushed.
-            Assert.Equal(["held", "unread", "new"], (await channel.DrainAsync("jobs")).SkipWhile(body => losesPower && body == "done"));
+            Assert.Equal(["held", "unread", "new"], await channel.DrainAsync("jobs"));
             await broker.Delay(TimeSpan.FromSeconds(3));
             Assert.Equal(404, await channel.CountAsync("mine").RefusalAsync());
         });

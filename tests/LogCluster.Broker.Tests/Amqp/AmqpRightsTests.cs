@@ -165,6 +165,27 @@ public sealed class AmqpRightsTests : IDisposable
         );
 
     [Fact]
+    public void Delayed_messages_for_a_former_subscriber_hold_up_no_others_and_stay() =>
+        Run(
+            async (shop, admin) =>
+            {
+                var later = new Table { ["headers"] = new Table { ["x-delay"] = 100 } };
+                await admin.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "direct" });
+                await admin.BindAsync(await admin.DeclareAsync("mine"), "later", "mine");
+                await shop.BindAsync("jobs", "later", "theirs");
+                await DenyAsync(AclOperation.Read, Resource.Topic("later"));
+                await Task.WhenAll(Enumerable.Range(0, 300).Select(number => admin.PublishAsync("later", "theirs", $"{number}", later)));
+                await admin.ConsumeAsync("mine");
+                await admin.PublishAsync("later", "mine", "passes", later);
+                Assert.Equal("passes", (await admin.NextAsync())["body"]);
+                Assert.Contains(_broker.Log, entry => entry.ToString().Contains("way to queue 'jobs'", StringComparison.Ordinal));
+                await admin.BindAsync("jobs", "later", "theirs");
+                await _broker.Delay(TimeSpan.FromSeconds(3));
+                Assert.Equal(Enumerable.Range(0, 300).Select(number => $"{number}"), await admin.DrainAsync("jobs"));
+            }
+        );
+
+    [Fact]
     public void A_tenant_leaves_memory_for_the_queues_of_others()
     {
         _broker.Stop();

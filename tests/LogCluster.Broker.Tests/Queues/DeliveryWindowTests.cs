@@ -42,7 +42,7 @@ public sealed class DeliveryWindowTests
 
         public void Run()
         {
-            _window = new(ShareState.None with { StartOffset = 0 }, _settings, rules, this);
+            _window = new(ShareState.None with { StartOffset = 0 }, logEndOffset: 0, _settings, rules, this);
             for (var step = 0; step < 400; step++)
             {
                 var member = $"member {random.Next(3)}";
@@ -70,7 +70,7 @@ public sealed class DeliveryWindowTests
 
         private void AdvanceAndCompare()
         {
-            _window.Advance(_nowMs, _nowMs, logStartOffset: 0);
+            _window.Advance(_nowMs, _nowMs, (0, _jobs.Count));
             Held.FindAll(job => job.UntilMs <= _nowMs).ForEach(Release);
             _ = Next();
             var open = _jobs.FindAll(job => job.State is DeliveryState.Available or DeliveryState.Archiving);
@@ -81,7 +81,7 @@ public sealed class DeliveryWindowTests
             Assert.Equal(_jobs.Count(job => job.State == DeliveryState.Acknowledged), _acceptedCount);
             Assert.Equal(
                 open.Where(job => job.State == DeliveryState.Archiving).Select(job => job.Offset),
-                _window.Archiving.Select(record => record.Offset)
+                _window.Dead.Waiting.Select(record => record.Offset).Order()
             );
         }
 
@@ -102,8 +102,10 @@ public sealed class DeliveryWindowTests
 
         private void Scan()
         {
-            while (_window.EndOffset < _jobs.Count && _jobs[(int)_window.EndOffset] is var job)
-                _window.Admit(new(job.Offset, new(job.Offset, job.Offset + 1, 1, 0)) { KeyHash = job.Key, ExpiresAtMs = job.ExpiresAtMs });
+            while (_window.NextOffset < _jobs.Count && _jobs[(int)_window.NextOffset] is var job)
+                _window.Admit(
+                    new(job.Offset, new(job.Offset, job.Offset + 1, 1, 0), new(0) { KeyHash = job.Key, TtlMs = job.ExpiresAtMs })
+                );
         }
 
         private void Acquire(string member)
@@ -128,7 +130,7 @@ public sealed class DeliveryWindowTests
                 expected.Add(job);
             }
 
-            var taken = _window.Acquire(member, new(wanted, Bytes: 1_000, CompletesBatch: false))?.Records ?? [];
+            var taken = _window.Members.Acquire(member, new(wanted, Bytes: 1_000, CompletesBatch: false))?.Records ?? [];
             Assert.Equal(expected.Select(job => (job.Offset, job.Attempts)), taken.Select(one => (one.Offset, (int)one.DeliveryCount)));
         }
 
@@ -140,7 +142,7 @@ public sealed class DeliveryWindowTests
             var job = candidates[random.Next(candidates.Count)];
             var sender = random.Next(4) == 0 ? member : job.Holder ?? member;
             var type = (AcknowledgeType)random.Next((int)AcknowledgeType.Accept, (int)AcknowledgeType.Renew + 1);
-            var error = _window.Acknowledge(sender, [new(job.Offset, job.Offset, [(sbyte)type])]);
+            var error = _window.Members.Acknowledge(sender, [new(job.Offset, job.Offset, [(sbyte)type])]);
             Assert.Equal(job.Holder == sender ? ErrorCode.None : ErrorCode.InvalidRecordState, error);
             if (error != ErrorCode.None)
                 return;
@@ -158,25 +160,25 @@ public sealed class DeliveryWindowTests
 
         private void ReleaseAll(string member)
         {
-            _window.ReleaseAll(member);
+            _window.Members.ReleaseAll(member);
             Held.FindAll(job => job.Holder == member).ForEach(Release);
         }
 
         private void Archive()
         {
-            if (_window.Archiving.FirstOrDefault() is not { } record)
+            if (_window.Dead.Waiting.FirstOrDefault() is not { } record)
                 return;
-            _window.CompleteArchiving(record.ToDeadLetter(), hasDeadLetter: true);
+            _window.CompleteArchiving(record.Offset, record.Reason, hasDeadLetter: true);
             _jobs[(int)record.Offset].State = DeliveryState.Archived;
         }
 
         /// <summary>The new leader keeps only the locks on ordered keys. It knows no timers, so each begins again.</summary>
         private void FailOver()
         {
-            foreach (var range in _window.TakeChanges())
+            var notes = new QueueNotes();
+            foreach (var range in _window.TakeChanges(notes))
                 _stored.Merge(range);
             _stored.RemoveBelow(_window.StartOffset);
-            var notes = _window.ListLocks() is { } locks ? new QueueNotes { ListsLocks = true, Locks = locks } : null;
             _window = new(
                 ShareState.None with
                 {
@@ -184,11 +186,12 @@ public sealed class DeliveryWindowTests
                     Ranges = [.. _stored.All],
                     Notes = notes,
                 },
+                _jobs.Count,
                 _settings,
                 rules,
                 this
             );
-            _window.Advance(_nowMs, _nowMs, logStartOffset: 0);
+            _window.Advance(_nowMs, _nowMs, (0, _jobs.Count));
             Scan();
             foreach (var job in _jobs.Where(job => job.Attempts > 0))
             {

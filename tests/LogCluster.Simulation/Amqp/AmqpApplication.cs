@@ -1,4 +1,4 @@
-using LogCluster.Amqp.Runtime;
+using LogCluster.Broker.Parts;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -15,13 +15,13 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     private long _standardBytes;
 
     /// <param name="trims">Queues delete their records as soon as those are done.</param>
-    public static ClusterWorkload CreateCluster(SimulatedWorld world, AmqpRules rules, AmqpWeather weather, bool trims, bool clocksJump)
+    public static ClusterWorkload CreateCluster(SimulatedWorld world, NodeProbe probe, AmqpWeather weather, bool trims, bool clocksJump)
     {
         var excluded = Enum.GetValues<ClusterFault>()
             .Where(fault => fault == ClusterFault.ClockJump ? !clocksJump : weather == AmqpWeather.Calm);
         var workload = MessageScenario.Create(
             world,
-            new() { Amqp = rules },
+            probe,
             [ForeignTopic],
             [.. excluded],
             ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),

@@ -38,7 +38,7 @@ public static class AmqpScenario
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
         var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work" };
         var rules = mistake is null ? AmqpRules.Right : Mistakes[mistake];
-        var workload = AmqpApplication.CreateCluster(world, rules, weather, trims, clocksJump: true);
+        var workload = AmqpApplication.CreateCluster(world, new() { Amqp = rules }, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, ordered, work, trims))
         );

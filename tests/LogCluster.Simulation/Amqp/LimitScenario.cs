@@ -1,10 +1,11 @@
 using System.Text.RegularExpressions;
-using LogCluster.Amqp.Runtime;
 using LogCluster.AmqpComparison.Wire;
+using LogCluster.Broker.Parts;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;
+using static LogCluster.Simulation.Queues.MistakenQueueRules;
 
 namespace LogCluster.Simulation.Amqp;
 
@@ -18,19 +19,22 @@ public static class LimitScenario
     private const string Watched = "watched";
     private const string Archive = "archive";
 
-    public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } =
-        new Dictionary<string, AmqpRules>
+    public static IEnumerable<string> Mistakes => Probes.Keys;
+
+    private static Dictionary<string, NodeProbe> Probes { get; } =
+        new(StringComparer.Ordinal)
         {
-            ["expires-early"] = new() { WaitsForExpiry = false },
-            ["ignores-the-ttl-of-a-message"] = new() { AppliesMessageTtl = false },
-            ["allows-one-return-less"] = new() { AllowsLastReturn = false },
-            ["drops-one-message-more"] = new() { DropsOnlySurplus = false },
-            ["admits-a-batch-beyond-the-limit"] = new() { CountsBatchAgainstLength = false },
-            ["ignores-priorities"] = new() { OrdersByPriority = false },
-            ["ends-a-delay-early"] = new() { WaitsForDueTime = false },
-            ["redelivers-without-the-flag"] = new() { FlagsAfterFailOver = false },
-            ["loses-dead-letters-at-a-fail-over"] = new() { RepeatsDeadLetters = false },
-            ["doubles-dead-letters-at-a-fail-over"] = new() { RepeatsDeadLettersIdempotently = false },
+            ["expires-early"] = new() { Queues = new ExpiresEarly() },
+            ["ignores-the-ttl-of-a-message"] = new() { Queues = new IgnoresOwnTtl() },
+            ["allows-one-return-less"] = new() { Queues = new OneAttemptLess() },
+            ["drops-one-message-more"] = new() { Queues = new DropsOneMore() },
+            ["admits-a-batch-beyond-the-limit"] = new() { Amqp = new() { CountsBatchAgainstLength = false } },
+            ["ignores-priorities"] = new() { Queues = new IgnoresPriorities() },
+            ["ends-a-delay-early"] = new() { Amqp = new() { WaitsForDueTime = false } },
+            ["redelivers-without-the-flag"] = new() { Queues = new FlagsNothingInherited() },
+            ["delivers-beyond-the-stored-mark"] = new() { Queues = new IgnoresMarks() },
+            ["loses-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLetters = false } },
+            ["doubles-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLettersIdempotently = false } },
         };
 
     /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
@@ -49,8 +53,8 @@ public static class LimitScenario
         if (!clocksJump)
             queues.Add(new("later") { IsDelayedExchange = true });
         var histories = queues.ConvertAll(queue => new QueueHistory(queue, weather) { ClocksAgree = !clocksJump });
-        var rules = mistake is null ? AmqpRules.Right : Mistakes[mistake];
-        var workload = AmqpApplication.CreateCluster(world, rules, weather, trims: seed % 3 == 0, clocksJump);
+        var probe = mistake is null ? new() : Probes[mistake];
+        var workload = AmqpApplication.CreateCluster(world, probe, weather, trims: seed % 3 == 0, clocksJump);
         var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, new Application(workload, histories)));
         var confirmedCount = histories.Sum(history => history.Messages.Count(message => message.ConfirmedMs is not null));
         var readCount = histories.Sum(history => history.Deliveries.Count + history.Archive.Count);

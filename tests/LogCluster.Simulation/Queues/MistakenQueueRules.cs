@@ -29,6 +29,42 @@ public static class MistakenQueueRules
 
     internal static QueueRules Find(string? name) => name is null ? QueueRules.Right : All[name];
 
+    // The scenario amqp-limits plants these.
+    internal sealed class ExpiresEarly : QueueRules
+    {
+        public override long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue) / 2;
+    }
+
+    internal sealed class IgnoresOwnTtl : QueueRules
+    {
+        public override long TtlMs(long ofRecord, long ofQueue) => ofQueue;
+    }
+
+    internal sealed class OneAttemptLess : QueueRules
+    {
+        public override bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit - 1;
+    }
+
+    internal sealed class DropsOneMore : QueueRules
+    {
+        public override bool IsTooLong((long Count, long Bytes) room) => room.Count <= 0 || room.Bytes < 0;
+    }
+
+    internal sealed class IgnoresPriorities : QueueRules
+    {
+        public override bool OrdersByPriority => false;
+    }
+
+    internal sealed class FlagsNothingInherited : QueueRules
+    {
+        public override bool FlagsInherited => false;
+    }
+
+    internal sealed class IgnoresMarks : QueueRules
+    {
+        public override bool WaitsForDeliveryMarks => false;
+    }
+
     private sealed class AnybodyMayAcknowledge : QueueRules
     {
         public override bool MayAcknowledge(string holder, string member) => true;

@@ -27,7 +27,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("queues", QueueScenario.Run, [.. MistakenQueueRules.Names]),
         new("exchanges", ExchangeScenario.Run, [.. MistakenExchangeRules.Names]),
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes.Keys]),
-        new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes.Keys]),
+        new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),

@@ -2,14 +2,14 @@ using System.Runtime.ExceptionServices;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Runtime;
 
-namespace LogCluster.Messaging.Exchanges;
+namespace LogCluster.Messaging.Shipping;
 
 /// <summary>
-/// Lets asynchronous work, such as a shipper, change an <see cref="Exchange"/>: its steps run inside the next turn, and share the commit of
+/// Lets asynchronous work, such as a shipper, change an exchange or a queue: its steps run inside the next turn, and share the commit of
 /// that turn. Thread-safe.
 /// </summary>
 /// <param name="wake">Asks for another turn.</param>
-internal sealed class TurnSteps(TimeProvider time, Action wake)
+public sealed class TurnSteps(TimeProvider time, Action wake)
 {
     private readonly Lock _lock = new();
     private readonly Queue<Action> _waiting = [];
@@ -21,12 +21,15 @@ internal sealed class TurnSteps(TimeProvider time, Action wake)
 
     public bool IsClosed => _committed.IsClosed;
 
+    /// <summary>The number of steps that have run.</summary>
+    public long RunCount => _runCount;
+
     public bool IsEmpty => Volatile.Read(ref _postedCount) == _runCount;
 
     /// <summary>Lets work run beside the turns. If it fails, so does the next turn.</summary>
     public void Watch(Task work) => work.OnFailure(failure => Post(() => ExceptionDispatchInfo.Throw(failure)));
 
-    /// <summary>Completes when the turn that ran the step is replicated. False if the exchange was closed first.</summary>
+    /// <summary>Completes when the turn that ran the step is replicated. False if it was closed first.</summary>
     public async Task<bool> RunAndReplicateAsync(Action step) =>
         await _committed.WaitForAsync(Post(step), Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
 
@@ -53,8 +56,8 @@ internal sealed class TurnSteps(TimeProvider time, Action wake)
         return _runCount > before;
     }
 
-    /// <summary>Call it when all turns so far are replicated.</summary>
-    public void OnReplicated() => _committed.Advance(_runCount);
+    /// <summary>Call it when a turn is replicated, with the <see cref="RunCount"/> at its end.</summary>
+    public void OnReplicated(long runCount) => _committed.Advance(runCount);
 
     public void Close() => _committed.Close();
 
