@@ -209,7 +209,7 @@ internal readonly struct ExchangeMethods(Session session)
     private static string? FaultOf(AmqpExchange source, ClientMethod.Bind bind) =>
         IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments) switch
         {
-            "headers" when !HeaderIndex.IsValid(bind.Arguments) => "x-match must be all, any, all-with-x or any-with-x",
+            "headers" when !HeaderBindings.IsValid(bind.Arguments) => "x-match must be all, any, all-with-x or any-with-x",
             HashIndex.Type when HashIndex.WeightOf(bind.Key) is null =>
                 "the key of the binding is its weight, and must be a positive number",
             _ => null,

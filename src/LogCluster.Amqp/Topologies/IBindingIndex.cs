@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Routing;
 
 namespace LogCluster.Amqp.Topologies;
 
@@ -11,8 +12,8 @@ internal interface IBindingIndex
         {
             "direct" => new KeyIndex(ignoresKeys: false),
             "fanout" => new KeyIndex(ignoresKeys: true),
-            "topic" => new PatternTree(),
-            "headers" => new HeaderIndex(),
+            "topic" => new TopicBindings(),
+            "headers" => new HeaderBindings(),
             HashIndex.Type => new HashIndex(arguments),
             _ => null,
         };
@@ -33,7 +34,7 @@ internal interface IBindingIndex
 /// <summary>For direct and fanout exchanges.</summary>
 internal sealed class KeyIndex(bool ignoresKeys) : IBindingIndex
 {
-    private readonly BindingsBy<string> _byKey = new();
+    private readonly SetsByKey<string, AmqpBinding> _byKey = new();
 
     public void Add(AmqpBinding binding) => _byKey.Add(KeyOf(binding), binding);
 
@@ -48,29 +49,46 @@ internal sealed class KeyIndex(bool ignoresKeys) : IBindingIndex
     private string KeyOf(AmqpBinding binding) => ignoresKeys ? "" : binding.Record.Key;
 }
 
-/// <summary>Sets of bindings by a key. An empty set takes no room.</summary>
-internal sealed class BindingsBy<TKey>
-    where TKey : notnull
+/// <summary>For topic exchanges.</summary>
+internal sealed class TopicBindings : IBindingIndex
 {
-    private readonly Dictionary<TKey, HashSet<AmqpBinding>> _sets = [];
+    private readonly PatternTree<AmqpBinding> _tree = new();
 
-    public IEnumerable<TKey> Keys => _sets.Keys;
+    public void Add(AmqpBinding binding) => _tree.Add(binding.Record.Key, binding);
 
-    public IReadOnlyCollection<AmqpBinding> this[TKey key] => _sets.TryGetValue(key, out var set) ? set : Array.Empty<AmqpBinding>();
+    public void Remove(AmqpBinding binding) => _tree.Remove(binding.Record.Key, binding);
 
-    public void Add(TKey key, AmqpBinding binding)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches) => _tree.Match(keys, matches);
+}
+
+/// <summary>For headers exchanges. The arguments of a binding are its conditions.</summary>
+internal sealed class HeaderBindings : IBindingIndex
+{
+    private const string MatchKey = "x-match";
+
+    private readonly HeaderIndex<AmqpBinding> _index = new();
+
+    public static bool IsValid(FieldTable arguments) => ModeOf(arguments) is "all" or "any" or "all-with-x" or "any-with-x";
+
+    public void Add(AmqpBinding binding) =>
+        _index.Add(ConditionsOf(binding), needsAll: ModeOf(new(binding.Record.Arguments)) is "all" or "all-with-x", binding);
+
+    public void Remove(AmqpBinding binding) => _index.Remove(ConditionsOf(binding), binding);
+
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches) =>
+        _index.Match(properties.Headers.Fields.Select(header => (header.Name, (string?)header.Identity)), matches);
+
+    private static string? ModeOf(FieldTable arguments) => arguments.Find(MatchKey) is { } mode ? mode.Text : "all";
+
+    private static HeaderCondition[] ConditionsOf(AmqpBinding binding)
     {
-        if (!_sets.TryGetValue(key, out var set))
-            _sets[key] = set = [];
-        set.Add(binding);
-    }
-
-    public void Remove(TKey key, AmqpBinding binding)
-    {
-        if (!_sets.TryGetValue(key, out var set))
-            return;
-        set.Remove(binding);
-        if (set.Count == 0)
-            _sets.Remove(key);
+        var arguments = new FieldTable(binding.Record.Arguments);
+        var countsAll = ModeOf(arguments) is "all-with-x" or "any-with-x";
+        return
+        [
+            .. from field in arguments.Fields
+            where countsAll ? field.Name != MatchKey : field.Name is not ['x', '-', ..]
+            select new HeaderCondition(field.Name, field.IsVoid ? null : field.Identity),
+        ];
     }
 }

@@ -2,6 +2,7 @@ using LogCluster.Amqp.Links;
 using LogCluster.Amqp.Runtime;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core;
+using LogCluster.Messaging.Routing;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.StateMachines;
@@ -25,9 +26,9 @@ internal sealed class Topology
     /// <summary>By exchange. The first message builds an index, so a copy that routes nothing has none.</summary>
     private readonly Dictionary<Uuid, IBindingIndex> _indexes = [];
 
-    public BindingsBy<Uuid> BindingsFrom { get; } = new();
+    public SetsByKey<Uuid, AmqpBinding> BindingsFrom { get; } = new();
 
-    public BindingsBy<Uuid> BindingsTo { get; } = new();
+    public SetsByKey<Uuid, AmqpBinding> BindingsTo { get; } = new();
 
     public int Count => _destinations.Count + _bindings.Count;
 

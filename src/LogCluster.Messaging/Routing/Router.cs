@@ -6,19 +6,16 @@ using LogCluster.Rules;
 
 namespace LogCluster.Messaging.Routing;
 
-/// <summary>Finds the targets of a message as an exchange of AMQP 0-9-1 does. Immutable.</summary>
+/// <summary>Finds the targets of a message in an exchange topic, with the same indexes as an exchange of AMQP. Immutable.</summary>
 public sealed class Router(ExchangeSettings settings)
 {
+    private const string MatchAny = "x-match=any";
+    private const string MatchAll = "x-match=all";
+
+    /// <summary>The indexes name a binding by its place in this list.</summary>
+    private readonly string[] _topics = [.. settings.Bindings.Select(binding => binding.Topic)];
     private readonly string[] _all = [.. settings.Bindings.Select(binding => binding.Topic).Distinct(StringComparer.Ordinal)];
-    private readonly ILookup<string, string> _byKey = settings
-        .Bindings.Distinct()
-        .ToLookup(binding => binding.Pattern ?? "", binding => binding.Topic, StringComparer.Ordinal);
-    private readonly (string Topic, string[] Parts)[] _patterns =
-    [
-        .. settings.Bindings.Select(binding =>
-            (binding.Topic, Split(binding.Pattern ?? "", settings.Type == ExchangeType.Headers ? '&' : '.'))
-        ),
-    ];
+    private readonly Action<ExchangeMessage, List<int>>? _match = IndexOf(settings);
 
     /// <summary>Changes with every setting that could give an unroutable message a place.</summary>
     public long Hash { get; } =
@@ -31,61 +28,62 @@ public sealed class Router(ExchangeSettings settings)
     public static string KeyOf(ExchangeMessage message) =>
         Encoding.UTF8.GetString((message.Find(QueueHeaders.RoutingKey) ?? message.Key ?? default).Span);
 
-    /// <summary>The topics that get a message: each one once, however many of its bindings match.</summary>
+    /// <summary>The topics that get a message, in the order of their bindings: each one once, however many of its bindings match.</summary>
     public string[] TargetsOf(ExchangeMessage message)
     {
-        var words = settings.Type == ExchangeType.Topic ? Split(KeyOf(message), '.') : [];
-        string[] targets = settings.Type switch
+        var targets = _all;
+        if (_match is not null)
         {
-            ExchangeType.Fanout => _all,
-            ExchangeType.Direct => [.. _byKey[KeyOf(message)]],
-            ExchangeType.Topic => Matching(pattern => Matches(pattern, words)),
-            _ => Matching(pairs => Matches(pairs, message)),
-        };
+            List<int> matches = [];
+            _match(message, matches);
+            targets = matches is [var only]
+                ? [_topics[only]]
+                : [.. matches.Order().Select(place => _topics[place]).Distinct(StringComparer.Ordinal)];
+        }
+
         return targets.Length == 0 && settings.AlternateTopic is { } alternate ? [alternate] : targets;
     }
 
-    private string[] Matching(Func<string[], bool> matches) =>
-        [.. _patterns.Where(binding => matches(binding.Parts)).Select(binding => binding.Topic).Distinct(StringComparer.Ordinal)];
-
-    private static bool Matches(string[] pairs, ExchangeMessage message)
+    /// <summary>Indexes the bindings, and returns the search in that index. Null for a fanout, which needs none.</summary>
+    private static Action<ExchangeMessage, List<int>>? IndexOf(ExchangeSettings settings)
     {
-        var results = pairs
-            .Where(pair => pair is not ("x-match=any" or "x-match=all"))
-            .Select(pair => pair.Split('=', 2) is [var name, var value] && message.Text(name) == value);
-        return pairs.Contains("x-match=any", StringComparer.Ordinal) ? results.Contains(true) : !results.Contains(false);
-    }
-
-    private static string[] Split(string text, char separator) => text.Length == 0 ? [] : text.Split(separator);
-
-    /// <summary>A star takes one word and a hash any number. After a mismatch only the last hash needs to take one more.</summary>
-    private static bool Matches(string[] pattern, string[] words)
-    {
-        var at = 0;
-        var lastHash = -1;
-        var wordAfterHash = 0;
-        for (var word = 0; word < words.Length; at++)
+        var patterns = settings.Bindings.Select((binding, place) => (Pattern: binding.Pattern ?? "", Place: place)).ToList();
+        switch (settings.Type)
         {
-            if (at < pattern.Length && pattern[at] == "#")
-            {
-                lastHash = at;
-                wordAfterHash = word;
-            }
-            else if (at < pattern.Length && (pattern[at] == "*" || pattern[at] == words[word]))
-            {
-                word++;
-            }
-            else if (lastHash >= 0)
-            {
-                at = lastHash;
-                word = ++wordAfterHash;
-            }
-            else
-            {
-                return false;
-            }
-        }
+            case ExchangeType.Fanout:
+                return null;
+            case ExchangeType.Direct:
+                var byKey = new SetsByKey<string, int>();
+                patterns.ForEach(one => byKey.Add(one.Pattern, one.Place));
+                return (message, matches) => matches.AddRange(byKey[KeyOf(message)]);
+            case ExchangeType.Topic:
+                var tree = new PatternTree<int>();
+                patterns.ForEach(one => tree.Add(one.Pattern, one.Place));
+                return (message, matches) => tree.Match([KeyOf(message)], matches);
+            default:
+                var index = new HeaderIndex<int>();
+                var names = new HashSet<string>(StringComparer.Ordinal);
+                foreach (var (pattern, place) in patterns)
+                {
+                    var pairs = pattern.Length == 0 ? [] : pattern.Split('&');
+                    HeaderCondition[] conditions = [.. pairs.Where(pair => pair is not (MatchAny or MatchAll)).Select(ConditionOf)];
+                    index.Add(conditions, needsAll: !pairs.Contains(MatchAny, StringComparer.Ordinal), place);
+                    names.UnionWith(conditions.Select(condition => condition.Name).OfType<string>());
+                }
 
-        return pattern.Skip(at).All(part => part == "#");
+                return (message, matches) => index.Match(HeadersOf(message, names), matches);
+        }
     }
+
+    /// <summary>No message meets a pair without a value.</summary>
+    private static HeaderCondition ConditionOf(string pair) =>
+        pair.Split('=', 2) is [var name, var value] ? new(name, value) : new(null, pair);
+
+    /// <summary>Decodes only the headers that some binding names. Of several with one name the last counts.</summary>
+    private static IEnumerable<(string Name, string? Value)> HeadersOf(ExchangeMessage message, HashSet<string> names) =>
+        Enumerable
+            .Reverse(message.Headers)
+            .Where(header => names.Contains(header.Name))
+            .DistinctBy(header => header.Name, StringComparer.Ordinal)
+            .Select(header => (header.Name, ExchangeMessages.TextOf(header.Value)));
 }
