@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using LogCluster.Amqp.Runtime;
 using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.MistakenNode;
 using LogCluster.Networking.Tcp;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;

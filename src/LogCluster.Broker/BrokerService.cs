@@ -1,4 +1,3 @@
-using LogCluster.Amqp.Runtime;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -11,6 +10,7 @@ using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Broker;
 

@@ -1,4 +1,3 @@
-using LogCluster.Amqp.Runtime;
 using LogCluster.Broker.Metrics;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Configuration;
@@ -14,6 +13,7 @@ using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
+using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Broker;
 

@@ -1,19 +1,18 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A <see cref="Networking.Connection"/> without a socket, for a caller that is already logged in, such as over HTTP. Its owner hands
-/// frames to a session itself, and takes those that the session pushes. Thread-safe.
+/// A <see cref="Networking.Connection"/> without a socket, for a caller that is already logged in, such as over HTTP. It carries no
+/// frames, but quotas can mute it like any other. Thread-safe.
 /// </summary>
 public sealed class InnerConnection : IFrameChannel, IRequestProcessor
 {
     /// <summary>The name of its listener, which no configured one can have.</summary>
-    public const string Listener = "";
+    private const string Listener = "";
 
     private readonly TaskCompletionSource<PooledBuffer?> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -26,9 +25,6 @@ public sealed class InnerConnection : IFrameChannel, IRequestProcessor
 
     public Connection Connection { get; }
 
-    /// <summary>The bytes of each push. It closes with the connection.</summary>
-    public Mailbox<byte[]> Pushed { get; } = new();
-
     public PeerAddress Remote { get; }
 
     PeerAddress IFrameChannel.Local => Remote;
@@ -39,11 +35,7 @@ public sealed class InnerConnection : IFrameChannel, IRequestProcessor
 
     bool IFrameChannel.HasPeerClosed => _ended.Task.IsCompleted;
 
-    public void Dispose()
-    {
-        _ended.TrySetResult(null);
-        Pushed.Close();
-    }
+    public void Dispose() => _ended.TrySetResult(null);
 
     void IFrameChannel.UseFraming(Framing framing) { }
 
@@ -51,12 +43,8 @@ public sealed class InnerConnection : IFrameChannel, IRequestProcessor
 
     ValueTask<PooledBuffer?> IFrameChannel.ReceiveAsync() => new(_ended.Task);
 
-    ValueTask IFrameChannel.SendAsync(WireWriter frame, bool hasMore)
-    {
-        using (frame)
-            Pushed.TryPost(frame.WrittenSpan.ToArray());
-        return default;
-    }
+    ValueTask IFrameChannel.SendAsync(WireWriter frame, bool hasMore) =>
+        throw new InvalidOperationException("An inner connection sends no frames.");
 
     RequestRun IRequestProcessor.Start(PooledBuffer frame, Connection connection) =>
         throw new InvalidFrameException("An inner connection receives no frames.");

@@ -1,10 +1,9 @@
-using LogCluster.Amqp.Channels;
-using LogCluster.Amqp.Runtime;
-using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
 using LogCluster.Networking;
-using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Amqp.Connections;
 
@@ -27,7 +26,6 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     private readonly HashSet<ChannelLine> _touched = [];
     private readonly List<ChannelLine> _flushing = [];
     private readonly SendOrPostCallback _receive;
-    private RequestUsage? _usage;
     private long _heartbeatAtMs = long.MaxValue;
     private int _silentHalves;
     private long _disconnectAtMs = long.MaxValue;
@@ -65,13 +63,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     public Task<SurveyResult.ConnectionFacts?> DescribeAsync()
     {
         var facts = new TaskCompletionSource<SurveyResult.ConnectionFacts?>(TaskCreationOptions.RunContinuationsAsynchronously);
-        _session.Strand.Post(() =>
-            facts.SetResult(
-                _session.IsEnding || _session.Connection.Listener == InnerConnection.Listener
-                    ? null
-                    : Describe(_session.Connection, _session.Terms)
-            )
-        );
+        _session.Strand.Post(() => facts.SetResult(_session.IsEnding ? null : Describe(_session.Connection, _session.Terms)));
         return facts.Task;
     }
 
@@ -118,7 +110,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
             _session.Inflow.Drop(publish.Message);
     }
 
-    public void OnTurnBeginning() => _usage = Node.Quotas.BeginWork(_session.Client);
+    public void OnTurnBeginning() => _session.BeginTurn();
 
     public void OnTurnEnding()
     {
@@ -128,7 +120,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         _session.Waits.Check();
         _session.Inflow.Flush();
         _session.Output.Flush();
-        _usage?.ChargeTime();
+        _session.EndTurn();
         if (_isDisconnected && _isCleanedUp)
             _session.Alarm.Stop();
     }
@@ -166,7 +158,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     private async Task OpenAsync()
     {
         await _session.WaitForTopologyAsync();
-        await new ExchangeMethods(_session).DeclareStandardAsync();
+        await new ExchangeOperations(_session).DeclareStandardAsync();
         _session.Output.Method(0, MethodId.ConnectionOpenOk).Text("").End();
         if (_session.Terms.HeartbeatMs > 0)
             _heartbeatAtMs = Node.MonotonicMs + (_session.Terms.HeartbeatMs / 2);
@@ -290,19 +282,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         foreach (var line in _lines.Values.ToList())
             line.Run();
         await _session.Waits.ForeverAsync(() => _lines.Count == 0);
-        foreach (var name in _session.ExclusiveQueues)
-        {
-            while (
-                !Node.IsStopped
-                && _session.Topology.FindQueue(_session.VirtualHost, name) is { } queue
-                && queue.Record.Connection == _session.Id
-            )
-            {
-                if (await _session.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id }) is null)
-                    await Node.PauseAsync(CheckIntervalMs / 5);
-            }
-        }
-
+        await _session.DeleteExclusiveQueuesAsync();
         _session.Output.Method(0, MethodId.ConnectionCloseOk).End();
         SayFarewell();
     }

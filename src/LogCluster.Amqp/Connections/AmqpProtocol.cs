@@ -1,8 +1,9 @@
-using LogCluster.Amqp.Runtime;
-using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Buffers;
 using LogCluster.Networking;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Amqp.Connections;
 

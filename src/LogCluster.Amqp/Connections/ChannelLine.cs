@@ -1,7 +1,7 @@
-using LogCluster.Amqp.Channels;
-using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Connections;
 
@@ -27,6 +27,8 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
 
     public bool HasFailed => _failure is not null;
 
+    public bool IsOutputFull => session.Output.IsFull;
+
     /// <summary>The connection may forget it.</summary>
     public bool IsClosed => _open is null && !_isRunning && (!_awaitsCloseOk || session.IsEnding);
 
@@ -51,6 +53,24 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
                 Unacknowledged = open.Consumers.Unsettled.All.Count(),
                 Consumers = [.. open.Consumers.All.Select(consumer => consumer.Facts)],
             };
+
+    public void Deliver(string consumerTag, ulong tag, bool isRedelivered, AmqpMessage message) =>
+        EndWith(Method(MethodId.BasicDeliver).Text(consumerTag).LongLong(tag).Bit(isRedelivered).Raw(message.Route), message);
+
+    public void DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
+        EndWith(Method(MethodId.BasicGetOk).LongLong(tag).Bit(isRedelivered).Raw(message.Route).Long(readyCount), message);
+
+    public void Cancel(string consumerTag)
+    {
+        if (session.Terms.TakesCancels)
+            Method(MethodId.BasicCancel).Text(consumerTag).Bit(true).End();
+    }
+
+    public void Confirm(ulong lastNumber, int count, bool isTaken) =>
+        Method(isTaken ? MethodId.BasicAck : MethodId.BasicNack).LongLong(lastNumber).Bit(count > 1).End();
+
+    public void Return(AmqpMessage message) =>
+        EndWith(Method(MethodId.BasicReturn).Short((int)ReplyCode.NoRoute).Text("NO_ROUTE").Raw(message.Route), message);
 
     public void Touch() => connection.Touch(this);
 
@@ -85,6 +105,8 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
         Guard(open.Consumers.Flush);
         session.Alarm.WakeBy(open.Consumers.DueMs);
     }
+
+    private void EndWith(FrameWriter method, AmqpMessage message) => method.EndWith(message, session.Terms.FrameBytesMax);
 
     private void Guard(Action action)
     {

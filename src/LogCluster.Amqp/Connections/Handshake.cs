@@ -1,10 +1,10 @@
 using System.Text;
-using LogCluster.Amqp.Runtime;
-using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Connections;

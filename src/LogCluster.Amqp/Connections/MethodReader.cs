@@ -1,7 +1,8 @@
 using System.Text;
-using LogCluster.Amqp.Sessions;
 using LogCluster.Amqp.Wire;
 using LogCluster.Networking;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Connections;
 

@@ -1,13 +1,13 @@
 using System.Collections.Specialized;
 using System.Web;
-using LogCluster.Amqp.Channels;
-using LogCluster.Amqp.Runtime;
-using LogCluster.Amqp.Sessions;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
+using LogCluster.Amqp.Connections;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -81,8 +81,9 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
             ? entry
             : null;
 
-    /// <inheritdoc cref="InnerChannel.UseAsync"/>
-    public Task OnChannelAsync(string host, Func<InnerChannel, Task> work) => InnerChannel.UseAsync(gateway, request.Caller, host, work);
+    /// <summary>Calls the service as the caller; see <see cref="DirectSession.UseAsync"/>.</summary>
+    public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
+        DirectSession.UseAsync(gateway, request.Caller, host, Handshake.UserOf(request.Caller), work);
 
     /// <summary>For the changes that AMQP has no method for. The caller checks the rights.</summary>
     public Task ChangeAsync(IMessage change) =>

@@ -1,8 +1,9 @@
 using System.IO.Hashing;
 using System.Text;
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -37,7 +38,7 @@ internal sealed class BindingCalls(ApiCall call)
     public async Task<ManagementResponse> AddAsync(BindingRow ends)
     {
         var binding = ends.With(call.Body);
-        await call.OnChannelAsync(binding.Host, channel => channel.BindAsync(binding));
+        await call.AsClientAsync(binding.Host, client => client.BindAsync(binding.Request));
         return new(201) { Location = $"{Uri.EscapeDataString(binding.Target)}/{Uri.EscapeDataString(binding.PropertiesKey)}" };
     }
 
@@ -45,7 +46,7 @@ internal sealed class BindingCalls(ApiCall call)
     {
         if (Find(ends, propertiesKey) is not { } binding)
             return ManagementResponse.Missing;
-        await call.OnChannelAsync(binding.Host, channel => channel.UnbindAsync(binding));
+        await call.AsClientAsync(binding.Host, client => client.BindAsync(binding.Request with { Unbinds = true }));
         return ManagementResponse.Done;
     }
 
@@ -88,6 +89,8 @@ internal sealed record BindingRow(
                 : "~";
         }
     }
+
+    public BindingRequest Request => new(Source, Target, IsToQueue, Key, Arguments);
 
     public JsonObject Definition =>
         new()

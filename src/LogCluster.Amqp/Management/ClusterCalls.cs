@@ -1,9 +1,9 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Channels;
 using LogCluster.Amqp.Connections;
-using LogCluster.Amqp.Topologies;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -42,9 +42,9 @@ internal sealed class ClusterCalls(ApiCall call)
     {
         var node = call.Node;
         var queues = call.Visible<AmqpQueue>(host: null);
-        var owners = await call.Survey.OwnersAsync(queues);
+        var leaders = await call.Survey.LeadersAsync(queues);
         var connections = await new ConnectionCalls(call).VisibleAsync(host: null);
-        var totals = new QueueTotals([.. owners.SelectMany(ofQueue => ofQueue)]);
+        var totals = new QueueTotals([.. leaders.SelectMany(ofQueue => ofQueue)]);
         var row = Versions;
         row["management_version"] = node.Config.AmqpServerVersion;
         row["cluster_name"] = Handshake.ClusterName;
@@ -62,7 +62,7 @@ internal sealed class ClusterCalls(ApiCall call)
             ["exchanges"] = (await new ExchangeCalls(call).ListAsync(host: null)).Count,
             ["queues"] = queues.Count,
         };
-        row["exchange_types"] = ExchangeMethods
+        row["exchange_types"] = ExchangeOperations
             .Types.Select(type => new JsonObject
             {
                 ["name"] = type,

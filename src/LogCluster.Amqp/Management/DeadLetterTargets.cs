@@ -1,4 +1,4 @@
-using LogCluster.Amqp.Topologies;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -24,12 +24,12 @@ internal static class DeadLetterTargets
         }
 
         return call.Many(reached.OfType<AmqpQueue>().Where(queue => queue.Record.OwnsTopic), queue =>
-            new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Terms.DeadLetterExchange is null }
+            new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Options.DeadLetterExchange is null }
         );
     }
 
     private static Destination? EntryOf(AmqpQueue queue, ApiCall call) =>
-        queue.Terms switch
+        queue.Options switch
         {
             { DeadLetterExchange: "", DeadLetterKey: { } key } => call.Find(queue.VirtualHost, key, isQueue: true),
             { DeadLetterExchange: { } exchange } => call.Find(queue.VirtualHost, exchange, isQueue: false),

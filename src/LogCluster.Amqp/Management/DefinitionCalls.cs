@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Channels;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -9,7 +9,7 @@ namespace LogCluster.Amqp.Management;
 /// <param name="host">Null for all virtual hosts, which each entry then names.</param>
 internal sealed class DefinitionCalls(ApiCall call, string? host)
 {
-    /// <summary>So many channels declare side by side, and share the writes of the topology.</summary>
+    /// <summary>So many sessions declare side by side, and share the writes of the topology.</summary>
     private const int Lanes = 16;
 
     private static readonly string[] CheckedSections = ["vhosts", "parameters", "policies", "exchanges", "queues"];
@@ -74,16 +74,13 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             await new HostCalls(call).AddAsync(entry.Name("name"));
         foreach (var entry in call.Body.Items("policies"))
             await new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry);
-        await DeclareAsync("exchanges", (channel, entry) => channel.DeclareExchangeAsync(entry.Name("name"), entry));
-        await DeclareAsync("queues", (channel, entry) => channel.DeclareQueueAsync(entry.Name("name"), entry));
-        await DeclareAsync("bindings", (channel, entry) =>
-            channel.BindAsync(
-                new BindingRow(
-                    HostOf(entry),
-                    entry.Name("source"),
-                    entry.Name("destination"),
-                    entry.Text("destination_type") == "queue"
-                ).With(entry)
+        await DeclareAsync("exchanges", (client, entry) => client.DeclareAsync(entry.AsExchange(entry.Name("name"))));
+        await DeclareAsync("queues", (client, entry) => client.DeclareAsync(entry.AsQueue(entry.Name("name"))));
+        await DeclareAsync("bindings", (client, entry) =>
+            client.BindAsync(
+                new BindingRow(HostOf(entry), entry.Name("source"), entry.Name("destination"), entry.Text("destination_type") == "queue")
+                    .With(entry)
+                    .Request
             )
         );
         return ManagementResponse.Done;
@@ -97,16 +94,16 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
 
     private string HostOf(JsonInput entry) => host ?? entry.Name("vhost");
 
-    private async Task DeclareAsync(string section, Func<InnerChannel, JsonInput, Task> declare)
+    private async Task DeclareAsync(string section, Func<DirectSession, JsonInput, Task> declare)
     {
         foreach (var entries in call.Body.Items(section).GroupBy(HostOf, StringComparer.Ordinal))
         {
             var lanes = entries
                 .Chunk((entries.Count() / Lanes) + 1)
-                .Select(lane => call.OnChannelAsync(call.Existing(entries.Key), async channel =>
+                .Select(lane => call.AsClientAsync(call.Existing(entries.Key), async client =>
                     {
                         foreach (var entry in lane)
-                            await declare(channel, entry);
+                            await declare(client, entry);
                     }));
             await Task.WhenAll(lanes);
         }
@@ -133,7 +130,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
                     new PolicyCalls(call).Checked(HostOf(entry), name, entry);
                     return null;
                 case "exchanges":
-                    return ExchangeMethods.FaultOf(entry.Name("type", "direct"), entry.Table("arguments"));
+                    return ExchangeOperations.FaultOf(entry.Name("type", "direct"), entry.Table("arguments"));
                 case "queues":
                     new QueueArguments(entry.Table("arguments")).Check(Destination.Describe("queue", name, HostOf(entry)));
                     return Declarations.IsReserved(name) ? Declarations.Reserved("queue", name).Message : null;

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Topologies;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -47,7 +47,7 @@ internal sealed class ExchangeCalls(ApiCall call)
                 )
             );
             if (call.Topology.FindExchange(name, "amq.match") is null)
-                await call.OnChannelAsync(name, _ => Task.CompletedTask);
+                await call.AsClientAsync(name, _ => Task.CompletedTask);
         }
 
         return [.. defaults.Concat(call.Visible<AmqpExchange>(host)).OrderBy(exchange => exchange.VirtualHost, StringComparer.Ordinal)];

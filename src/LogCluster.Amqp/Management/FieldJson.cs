@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using System.Text.Unicode;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Wire;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 

@@ -1,12 +1,12 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Channels;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -27,12 +27,12 @@ internal sealed class HostCalls(ApiCall call)
     public async Task<ManagementResponse> ReadAsync(string? host)
     {
         var queues = call.Visible<AmqpQueue>(host);
-        var owners = await call.Survey.OwnersAsync(queues);
+        var leaders = await call.Survey.LeadersAsync(queues);
         var byHost = queues.ToLookup(queue => queue.VirtualHost, StringComparer.Ordinal);
         return host is null ? call.Many(call.Hosts(host), RowOf) : call.One(RowOf(host));
 
         JsonObject RowOf(string name) =>
-            new QueueTotals([.. byHost[name].SelectMany(queue => owners[queue.Id])]).AddCounts(
+            new QueueTotals([.. byHost[name].SelectMany(queue => leaders[queue.Id])]).AddCounts(
                 new()
                 {
                     ["name"] = name,
@@ -78,13 +78,13 @@ internal sealed class HostCalls(ApiCall call)
     private List<Destination> EntriesOf(string host) => call.Topology.Destinations.FindAll(entry => entry.VirtualHost == host);
 
     /// <summary>Exclusive queues end with their connections, and no client may delete a standard exchange.</summary>
-    private Task EmptyAsync(string host) => call.OnChannelAsync(host, async channel =>
+    private Task EmptyAsync(string host) => call.AsClientAsync(host, async client =>
         {
             foreach (
                 var entry in EntriesOf(host)
                     .Where(entry => entry is AmqpQueue queue ? queue.Record.Connection.IsZero : !Declarations.IsReserved(entry.Name))
             )
-                await channel.DeleteAsync(entry);
+                await client.DeleteAsync(entry);
         });
 
     /// <summary>Completes when every node knows it.</summary>

@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
-using LogCluster.Amqp.Wire;
 using LogCluster.Core;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 
@@ -57,6 +58,13 @@ internal readonly struct JsonInput(JsonElement element)
     public JsonInput Inner(string name) => Find(name) is { } value ? ObjectOf(value, name) : default;
 
     public FieldTable Table(string name) => Inner(name).ToTable();
+
+    /// <summary>This object as the properties of an exchange.</summary>
+    public ExchangeRequest AsExchange(string name) =>
+        new(name, Name("type", "direct"), Flag("durable"), Flag("auto_delete"), Flag("internal"), Table("arguments"));
+
+    /// <summary>This object as the properties of a queue.</summary>
+    public QueueRequest AsQueue(string name) => new(name, Flag("durable"), Exclusive: false, Flag("auto_delete"), Table("arguments"));
 
     public List<JsonInput> Items(string name) =>
         Find(name) switch

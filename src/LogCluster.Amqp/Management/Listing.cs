@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using LogCluster.Amqp.Wire;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 

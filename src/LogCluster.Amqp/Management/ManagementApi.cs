@@ -1,8 +1,8 @@
 using LogCluster.Amqp.Connections;
-using LogCluster.Amqp.Sessions;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
 using LogCluster.Node.Controllers;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
@@ -79,12 +79,12 @@ internal static class ManagementApi
             ("DELETE", [var kind and ("queues" or "exchanges"), var host, var name]) => await ChangeAsync(
                 call,
                 call.Find(host, name, isQueue: kind == "queues"),
-                (channel, entry) => channel.DeleteAsync(entry, call.Query("if-unused") == "true", call.Query("if-empty") == "true")
+                (client, entry) => client.DeleteAsync(entry, call.Query("if-unused") == "true", call.Query("if-empty") == "true")
             ),
             ("DELETE", ["queues", var host, var name, "contents"]) => await ChangeAsync(
                 call,
                 call.Find(host, name, isQueue: true),
-                (channel, _) => channel.PurgeAsync(name)
+                (client, _) => client.PurgeAsync(name)
             ),
             ("POST", ["exchanges", var host, var name, "publish"]) => await new MessageCalls(call).PublishAsync(host, Unaliased(name)),
             ("POST", ["queues", var host, var name, "get"]) => await new MessageCalls(call).GetAsync(host, name),
@@ -104,8 +104,8 @@ internal static class ManagementApi
     private static async Task<ManagementResponse> DeclareAsync(ApiCall call, string host, string name, bool isQueue)
     {
         var isNew = call.Find(host, name, isQueue) is null;
-        await call.OnChannelAsync(call.Existing(host), channel =>
-            isQueue ? channel.DeclareQueueAsync(name, call.Body) : channel.DeclareExchangeAsync(name, call.Body)
+        await call.AsClientAsync(call.Existing(host), client =>
+            isQueue ? client.DeclareAsync(call.Body.AsQueue(name)) : client.DeclareAsync(call.Body.AsExchange(name))
         );
         return ManagementResponse.Stored(isNew);
     }
@@ -113,12 +113,12 @@ internal static class ManagementApi
     private static async Task<ManagementResponse> ChangeAsync(
         ApiCall call,
         Destination? entry,
-        Func<InnerChannel, Destination, Task> change
+        Func<DirectSession, Destination, Task> change
     )
     {
         if (entry is null)
             return ManagementResponse.Missing;
-        await call.OnChannelAsync(entry.VirtualHost, channel => change(channel, entry));
+        await call.AsClientAsync(entry.VirtualHost, client => change(client, entry));
         return ManagementResponse.Done;
     }
 

@@ -2,9 +2,9 @@ using System.Buffers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 

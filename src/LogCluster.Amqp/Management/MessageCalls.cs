@@ -2,7 +2,9 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
-using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 
@@ -23,8 +25,8 @@ internal sealed class MessageCalls(ApiCall call)
         };
         var properties = FieldJson.ReadProperties(call.Body.Inner("properties"));
         var result = new JsonObject();
-        await call.OnChannelAsync(call.Existing(host), async channel =>
-            result["routed"] = await channel.PublishAsync(exchange, call.Body.Name("routing_key"), properties, body)
+        await call.AsClientAsync(call.Existing(host), async client =>
+            result["routed"] = await client.PublishAsync(exchange, call.Body.Name("routing_key"), properties, body)
         );
         return ManagementResponse.Of(result);
     }
@@ -34,39 +36,40 @@ internal sealed class MessageCalls(ApiCall call)
         var countMax = call.Body.Number<uint>("count");
         var shownBytesMax = call.Body.Number<uint>("truncate", uint.MaxValue);
         var allowsText = call.Body.Text("encoding") != "base64";
-        MethodId? ending = call.Body.Text("ackmode") switch
+        Settlement? ending = call.Body.Text("ackmode") switch
         {
             "ack_requeue_true" or "reject_requeue_true" => null,
-            "ack_requeue_false" => MethodId.BasicAck,
-            "reject_requeue_false" => MethodId.BasicNack,
+            "ack_requeue_false" => Settlement.Accepted,
+            "reject_requeue_false" => Settlement.Rejected,
             _ => throw AmqpException.Precondition("ackmode must be ack or reject, followed by _requeue_true or _requeue_false"),
         };
-        var messages = new List<GotMessage>();
-        await call.OnChannelAsync(call.Existing(host), async channel =>
+        var messages = new List<TakenMessage>();
+        await call.AsClientAsync(call.Existing(host), async client =>
         {
-            for (var bytes = 0; messages.Count < countMax && bytes < ResponseBytesMax && await channel.GetAsync(queue) is { } message; )
+            for (var bytes = 0; messages.Count < countMax && bytes < ResponseBytesMax && await client.TakeAsync(queue) is { } taken; )
             {
-                messages.Add(message);
-                bytes += AmqpMessage.MemoryBytesOf(message.Properties.Bytes.Length + message.Body.Length);
+                messages.Add(taken);
+                bytes += taken.Message.MemoryBytes;
             }
 
-            if (ending is { } method)
-                await channel.SettleAsync(method);
+            if (ending is { } outcome)
+                client.SettleAll(outcome);
         });
         return ManagementResponse.Written(json => json.WriteRows(messages.Select(message => RowOf(message, shownBytesMax, allowsText))));
     }
 
-    private static JsonObject RowOf(GotMessage message, uint shownBytesMax, bool allowsText)
+    private static JsonObject RowOf(TakenMessage taken, uint shownBytesMax, bool allowsText)
     {
-        var shown = message.Body.AsSpan(0, (int)Math.Min(shownBytesMax, message.Body.Length));
+        var message = taken.Message;
+        var shown = message.Body.Span[..(int)Math.Min(shownBytesMax, message.Body.Length)];
         var isText = allowsText && Utf8.IsValid(shown);
         return new()
         {
             ["payload_bytes"] = message.Body.Length,
-            ["redelivered"] = message.IsRedelivered,
+            ["redelivered"] = taken.IsRedelivered,
             ["exchange"] = message.Exchange,
-            ["routing_key"] = message.Key,
-            ["message_count"] = message.ReadyCount,
+            ["routing_key"] = Encoding.UTF8.GetString(message.RoutingKey),
+            ["message_count"] = taken.ReadyCount,
             ["properties"] = message.Properties.ToJson() is { Count: > 0 } properties ? properties : new JsonArray(),
             ["payload"] = isText ? Encoding.UTF8.GetString(shown) : Convert.ToBase64String(shown),
             ["payload_encoding"] = isText ? "string" : "base64",

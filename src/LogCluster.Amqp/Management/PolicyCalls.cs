@@ -1,8 +1,8 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 

@@ -1,13 +1,13 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Owners;
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Lists queues, with the figures that their owners have now.</summary>
+/// <summary>Lists queues, with the figures that their leaders have now.</summary>
 internal sealed class QueueCalls(ApiCall call)
 {
     public static JsonObject DefinitionOf(AmqpQueue queue)
@@ -27,24 +27,24 @@ internal sealed class QueueCalls(ApiCall call)
     public async Task<ManagementResponse> ListAsync(string? host)
     {
         var queues = call.Visible<AmqpQueue>(host);
-        var owners = await call.Survey.OwnersAsync(queues);
-        return call.Many(queues, queue => RowOf(queue, [.. owners[queue.Id]]));
+        var leaders = await call.Survey.LeadersAsync(queues);
+        return call.Many(queues, queue => RowOf(queue, [.. leaders[queue.Id]]));
     }
 
     public async Task<ManagementResponse> ReadAsync(string host, string name)
     {
         if (call.Find(host, name, isQueue: true) is not AmqpQueue queue)
             return ManagementResponse.Missing;
-        var row = RowOf(queue, [.. (await call.Survey.OwnersAsync([queue]))[queue.Id]]);
+        var row = RowOf(queue, [.. (await call.Survey.LeadersAsync([queue]))[queue.Id]]);
         var consumers = await new ConnectionCalls(call).ConsumersAsync(host);
         row["consumer_details"] = consumers.Where(consumer => consumer.Queue.Id == queue.Id).Select(consumer => consumer.ToJson()).ToJson();
         return call.One(row);
     }
 
     /// <summary>As in RabbitMQ, a queue that is down has no counts, so that no script takes it for empty.</summary>
-    private JsonObject RowOf(AmqpQueue queue, List<SurveyResult.OwnerFacts> owners)
+    private JsonObject RowOf(AmqpQueue queue, List<SurveyResult.LeaderFacts> leaders)
     {
-        var isRunning = owners.Count == queue.PartitionCount(call.Node.Image);
+        var isRunning = leaders.Count == queue.PartitionCount(call.Node.Image);
         var row = DefinitionOf(queue);
         row["type"] = new QueueArguments(queue.Arguments).Type;
         row["exclusive"] = !queue.Record.Connection.IsZero;
@@ -55,19 +55,19 @@ internal sealed class QueueCalls(ApiCall call)
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
         if (!isRunning)
             return row;
-        var totals = new QueueTotals(owners);
-        row["node"] = ApiCall.NameOf(queue.OwnerOf(0, call.Node));
+        var totals = new QueueTotals(leaders);
+        row["node"] = ApiCall.NameOf(queue.LeaderOf(0, call.Node));
         row["consumers"] = totals.Consumers;
         row["message_stats"] = totals.Stats;
         return totals.AddCounts(row);
     }
 }
 
-/// <summary>The sums over some owners.</summary>
-internal sealed class QueueTotals(List<SurveyResult.OwnerFacts> owners)
+/// <summary>The sums over some leaders.</summary>
+internal sealed class QueueTotals(List<SurveyResult.LeaderFacts> leaders)
 {
-    /// <summary>A consumer is known to all owners of its queue.</summary>
-    public int Consumers => owners.Where(owner => owner.Partition == 0).Sum(owner => owner.Consumers);
+    /// <summary>A consumer is known to all leaders of its queue.</summary>
+    public int Consumers => leaders.Where(leader => leader.Partition == 0).Sum(leader => leader.Consumers);
 
     public JsonObject Stats
     {
@@ -77,10 +77,10 @@ internal sealed class QueueTotals(List<SurveyResult.OwnerFacts> owners)
             foreach (var kind in Enum.GetValues<QueueEvent>())
             {
                 var name = JsonNamingPolicy.SnakeCaseLower.ConvertName($"{kind}");
-                stats[name] = owners.Sum(owner => owner.Totals.ElementAtOrDefault((int)kind));
+                stats[name] = leaders.Sum(leader => leader.Totals.ElementAtOrDefault((int)kind));
                 stats[$"{name}_details"] = new JsonObject
                 {
-                    ["rate"] = Math.Round(owners.Sum(owner => owner.Rates.ElementAtOrDefault((int)kind)), 1),
+                    ["rate"] = Math.Round(leaders.Sum(leader => leader.Rates.ElementAtOrDefault((int)kind)), 1),
                 };
             }
 
@@ -90,9 +90,9 @@ internal sealed class QueueTotals(List<SurveyResult.OwnerFacts> owners)
 
     public JsonObject AddCounts(JsonObject row)
     {
-        row["messages"] = owners.Sum(owner => owner.Ready + owner.Unacknowledged);
-        row["messages_ready"] = owners.Sum(owner => owner.Ready);
-        row["messages_unacknowledged"] = owners.Sum(owner => owner.Unacknowledged);
+        row["messages"] = leaders.Sum(leader => leader.Ready + leader.Unacknowledged);
+        row["messages_ready"] = leaders.Sum(leader => leader.Ready);
+        row["messages_unacknowledged"] = leaders.Sum(leader => leader.Unacknowledged);
         return row;
     }
 }

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Wire;
 

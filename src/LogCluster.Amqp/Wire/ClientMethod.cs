@@ -1,3 +1,6 @@
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+
 namespace LogCluster.Amqp.Wire;
 
 /// <summary>A decoded method of a client. The parameters of each kind are its fields, in the order of the wire.</summary>
@@ -98,7 +101,10 @@ internal record ClientMethod(bool NoWait = false)
         bool Internal,
         bool NoWait,
         FieldTable Arguments
-    ) : ClientMethod(NoWait);
+    ) : ClientMethod(NoWait)
+    {
+        public ExchangeRequest Request => new(Name, Type, Durable, AutoDelete, Internal, Arguments) { Passive = Passive };
+    }
 
     public sealed record DeleteExchange(string Name, bool IfUnused, bool NoWait) : ClientMethod(NoWait);
 
@@ -107,7 +113,8 @@ internal record ClientMethod(bool NoWait = false)
     {
         public bool IsToQueue => Id is MethodId.QueueBind or MethodId.QueueUnbind;
 
-        public bool Unbinds => Id is MethodId.ExchangeUnbind or MethodId.QueueUnbind;
+        public BindingRequest Request =>
+            new(Source, Target, IsToQueue, Key, Arguments) { Unbinds = Id is MethodId.ExchangeUnbind or MethodId.QueueUnbind };
     }
 
     public sealed record DeclareQueue(
@@ -118,7 +125,10 @@ internal record ClientMethod(bool NoWait = false)
         bool AutoDelete,
         bool NoWait,
         FieldTable Arguments
-    ) : ClientMethod(NoWait);
+    ) : ClientMethod(NoWait)
+    {
+        public QueueRequest Request => new(Name, Durable, Exclusive, AutoDelete, Arguments) { Passive = Passive };
+    }
 
     public sealed record PurgeQueue(string Name, bool NoWait) : ClientMethod(NoWait);
 

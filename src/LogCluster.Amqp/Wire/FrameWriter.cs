@@ -1,5 +1,6 @@
 using System.Text.Unicode;
 using LogCluster.Core.Wire;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Wire;
 

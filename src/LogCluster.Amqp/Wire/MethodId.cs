@@ -1,3 +1,5 @@
+using LogCluster.QueueService.Messages;
+
 namespace LogCluster.Amqp.Wire;
 
 /// <summary>The methods of AMQP 0-9-1 with RabbitMQ's extensions: the class in the upper half, as on the wire.</summary>
@@ -68,4 +70,17 @@ internal enum MethodId
     TxCommitOk,
     TxRollback = (90 << 16) | 30,
     TxRollbackOk,
+}
+
+/// <summary>A close names the method that has caused it.</summary>
+internal static class FailedMethods
+{
+    extension(AmqpException failure)
+    {
+        public MethodId Method
+        {
+            get => (MethodId)failure.Cause;
+            set => failure.Cause = (int)value;
+        }
+    }
 }

@@ -1,6 +1,5 @@
 using LogCluster.Amqp;
 using LogCluster.Amqp.Management;
-using LogCluster.Amqp.Runtime;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
@@ -8,11 +7,14 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Coordination;
+using LogCluster.QueueService;
+using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Broker.Parts;
 
 /// <summary>
-/// The AMQP part of a node. It is built only when this broker has an AMQP listener, or the cluster has an AMQP topology. Thread-safe.
+/// The queue service of a node, with AMQP on top. It is built only when this broker has an AMQP listener, or the cluster has an AMQP
+/// topology. Thread-safe.
 /// </summary>
 internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarations, IDisposable
 {
@@ -23,7 +25,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     private readonly List<LeaderRouter> _routers = [];
     private Func<LeaderRouter, AmqpContext>? _createContext;
     private MetadataImage? _image;
-    private volatile AmqpNode? _built;
+    private volatile QueueNode? _built;
 
     public AmqpRules Rules => node.Probe.Amqp;
 
@@ -48,21 +50,21 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     }
 
     /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
-    public ISessionProtocol Serve() => Require().Protocol;
+    public ISessionProtocol Serve() => new AmqpNode(Require()).Protocol;
 
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
-    public Task<ManagementResponse> ManageAsync(ManagementRequest request) => Require().ManageAsync(request);
+    public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);
 
     /// <summary>The same for a client of Kafka's protocol, which only reads. It starts no AMQP in a cluster without it.</summary>
     public async Task<(int Status, ReadOnlyMemory<byte> Json)> ReadAsync(Caller caller, string path)
     {
-        if (_built is not { } amqp || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+        if (_built is not { } service || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
             return default;
-        var response = await amqp.ManageAsync(new(caller, "GET", path));
+        var response = await new AmqpNode(service).ManageAsync(new(caller, "GET", path));
         return (response.Status, response.Body);
     }
 
-    /// <inheritdoc cref="AmqpNode.Receive"/>
+    /// <inheritdoc cref="QueueNode.Receive"/>
     public bool Receive(ReadOnlyMemory<byte> frame) => _built?.Receive(frame) ?? false;
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -98,7 +100,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
             ? QueueResources.QueueIdOf(new(ConfigResource.GroupType, groupId), image)
             : null;
 
-    private AmqpNode Require()
+    private QueueNode Require()
     {
         lock (_lock)
             return _built ??= Build();
@@ -110,15 +112,15 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
             _built ??= Build();
     }
 
-    private AmqpNode Build()
+    private QueueNode Build()
     {
-        var amqp = new AmqpNode(
+        var service = new QueueNode(
             _createContext!(OpenRouter("amqp-writes", NodeQueues.RequestTimeout)),
             OpenRouter("amqp-links", LinkTimeout)
         );
         if (_image is not null)
-            amqp.Apply(_image, [.. _image.Topics.Values.Select(topic => topic.Id)]);
-        return amqp;
+            service.Apply(_image, [.. _image.Topics.Values.Select(topic => topic.Id)]);
+        return service;
     }
 
     private LeaderRouter OpenRouter(string name, TimeSpan timeout)

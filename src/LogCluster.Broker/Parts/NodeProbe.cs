@@ -1,10 +1,10 @@
-using LogCluster.Amqp.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Messaging.Exchanges;
 using LogCluster.Messaging.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Runtime;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.StateMachines;

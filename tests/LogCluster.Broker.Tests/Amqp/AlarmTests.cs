@@ -1,4 +1,4 @@
-using LogCluster.Amqp.Runtime;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation;
 
 namespace LogCluster.Broker.Tests.Amqp;

@@ -1,7 +1,7 @@
-using LogCluster.Amqp.Topologies;
-using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
@@ -27,7 +27,7 @@ public sealed class AmqpPolicyRuleTests
             Arguments = Of(Field.Of("x-message-ttl", 7), Field.Of("x-dead-letter-exchange", "own")),
         };
         Apply(queue.Id, queue);
-        Assert.Equal((5, "own", null), Terms());
+        Assert.Equal((5, "own", null), Options());
         var special = Add(
             new PolicyRecord
             {
@@ -44,15 +44,17 @@ public sealed class AmqpPolicyRuleTests
                 Definition = Of(Field.Of("max-length", 1)),
             }
         );
-        Assert.Equal((7, "own", 3), Terms());
+        Assert.Equal((7, "own", 3), Options());
         Apply(special, null);
-        Assert.Equal((5, "own", null), Terms());
+        Assert.Equal((5, "own", null), Options());
         Apply(general, null);
-        Assert.Equal((7, "own", null), Terms());
+        Assert.Equal((7, "own", null), Options());
 
-        (long?, string?, long?) Terms() =>
+        (long?, string?, long?) Options() =>
             _topology
-                .Queues.Select(one => (one.Terms.Declaration.TtlMs, one.Terms.DeadLetterExchange, one.Terms.Declaration.Length?.CountMax))
+                .Queues.Select(one =>
+                    (one.Options.Declaration.TtlMs, one.Options.DeadLetterExchange, one.Options.Declaration.Length?.CountMax)
+                )
                 .Single();
     }
 
@@ -72,7 +74,7 @@ public sealed class AmqpPolicyRuleTests
     public void A_policy_lends_its_rights_only_to_a_way_that_it_names(string exchange, string owner) =>
         Assert.Equal(
             owner,
-            new QueueTerms(
+            new QueueOptions(
                 new() { Owner = "tenant" },
                 new(new() { Owner = "admin", Definition = Of(Field.Of("dead-letter-exchange", exchange)) })
             ).DeadLetterOwner

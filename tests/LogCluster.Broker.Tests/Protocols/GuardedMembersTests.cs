@@ -4,6 +4,7 @@ using LogCluster.Amqp;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Messaging.Queues;
 using LogCluster.Node.Records;
+using LogCluster.QueueService;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 
@@ -12,10 +13,6 @@ namespace LogCluster.Broker.Tests.Protocols;
 /// <summary>
 /// A protocol reaches records only through the services, which guard them. This reads which members its assembly calls, so no other way
 /// of spelling a call gets past it. A new protocol adds its assembly here.
-/// <para>
-/// AMQP is the exception (decision 0023): its channels check rights and quotas themselves, which <c>AmqpRightsTests</c> shows. Here it is
-/// only kept to the types that it needs for that.
-/// </para>
 /// </summary>
 public sealed class GuardedMembersTests
 {
@@ -35,16 +32,19 @@ public sealed class GuardedMembersTests
         ["TopicService"] = ["CreateAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
+        ["Gateway"] = ["Connections", "Node", "Topology"],
+        ["WriterTable"] = [],
+        ["NodeLinks"] = [],
+        ["Attachment"] = [],
     };
 
     [Theory]
     [InlineData(typeof(ApiTable))]
-    [InlineData(typeof(AmqpNode), "Partition", "PartitionLog", "PartitionReads", "ProduceRouter", "SharePartition", "SharePartitionTable")]
-    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol, params string[] guardedByItself)
+    [InlineData(typeof(AmqpNode))]
+    public void A_protocol_touches_no_records_past_the_services(Type ofProtocol)
     {
         var used = MembersUsedBy(ofProtocol.Assembly.Location).Where(member => Harmless.ContainsKey(member.Type)).ToList();
         Assert.NotEmpty(used);
-        used.RemoveAll(member => guardedByItself.Contains(member.Type));
         var unguarded = used.Where(member => !Harmless[member.Type].Contains(member.Name.Replace("get_", "", StringComparison.Ordinal)));
         Assert.False(unguarded.Any(), $"Call a service instead of {string.Join(", ", unguarded.Select(one => $"{one.Type}.{one.Name}"))}");
     }
@@ -52,7 +52,7 @@ public sealed class GuardedMembersTests
     [Fact]
     public void The_guarded_types_exist()
     {
-        Type[] ofProjects = [typeof(PartitionLog), typeof(Partition), typeof(RecordContext), typeof(ShareSessions)];
+        Type[] ofProjects = [typeof(PartitionLog), typeof(Partition), typeof(RecordContext), typeof(ShareSessions), typeof(QueueNode)];
         var types = ofProjects.SelectMany(known => known.Assembly.GetTypes(), (_, type) => type.Name);
         Assert.Empty(Harmless.Keys.Except(types));
     }

@@ -1,8 +1,8 @@
-using LogCluster.Amqp.Wire;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Queues;

@@ -1,4 +1,4 @@
-using LogCluster.Amqp.Wire;
+using LogCluster.QueueService.Messages;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 

@@ -1,4 +1,4 @@
-using LogCluster.Amqp.Runtime;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;

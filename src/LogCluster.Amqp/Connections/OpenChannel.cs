@@ -1,0 +1,197 @@
+using LogCluster.Amqp.Wire;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.Amqp.Connections;
+
+/// <summary>Turns the methods of one channel, between its open and its close, into calls of the service. One at a time.</summary>
+internal sealed class OpenChannel(ChannelLine channel, Session session)
+{
+    private readonly QueueOperations _queues = new(session);
+    private readonly ExchangeOperations _exchanges = new(session);
+    private ReplyConsumer? _replies;
+    private string? _lastDeclared;
+
+    public ChannelPublisher Publisher { get; } = new(channel, session);
+
+    public ChannelConsumers Consumers { get; } = new(channel, session);
+
+    /// <inheritdoc cref="ChannelPublisher.Publish"/>
+    public void Publish(ClientMethod.Publish method)
+    {
+        if (method.Immediate)
+            throw new AmqpException(ReplyCode.NotImplemented, "immediate=true");
+        Publisher.Publish(new(method.Exchange, method.Key, method.Mandatory, method.Message, method.BodyBytes), _replies?.Address);
+    }
+
+    public void Settle(ClientMethod.Settle method)
+    {
+        var outcome =
+            method.Id == MethodId.BasicAck ? Settlement.Accepted
+            : method.Requeue ? Settlement.Requeued
+            : Settlement.Rejected;
+        foreach (var delivery in Consumers.Unsettled.Select(method.Tag, method.Multiple))
+        {
+            if (Publisher.IsTransactional)
+                delivery.Pending = outcome;
+            else
+                Consumers.Settle(delivery, outcome);
+        }
+    }
+
+    /// <summary>Any other method. It sees the effects of all earlier publishes and settlements of the channel.</summary>
+    public async Task ExecuteAsync(ClientMethod method)
+    {
+        await Publisher.DrainAsync();
+        await session.WaitForTopologyAsync();
+        Consumers.Flush();
+        switch (method)
+        {
+            case ClientMethod.DeclareQueue declare:
+                var (name, counts) = await _queues.DeclareAsync(declare.Request);
+                _lastDeclared = name;
+                Respond(method)?.Text(name).Long(counts.Messages).Long(counts.Consumers).End();
+                break;
+            case ClientMethod.PurgeQueue purge:
+                var purged = await _queues.PurgeAsync(NameOf(purge.Name));
+                Respond(method)?.Long(purged).End();
+                break;
+            case ClientMethod.DeleteQueue delete:
+                var deleted = await _queues.DeleteAsync(NameOf(Declarations.Strip(delete.Name)), delete.IfUnused, delete.IfEmpty);
+                Respond(method)?.Long(deleted).End();
+                break;
+            case ClientMethod.Consume consume:
+                await ConsumeAsync(consume);
+                break;
+            case ClientMethod.Cancel cancel:
+                await CancelAsync(cancel.Tag);
+                Respond(method)?.Text(cancel.Tag).End();
+                break;
+            case ClientMethod.Get get:
+                if (!await Consumers.TryGetAsync(NameOf(get.Queue), get.NoAck))
+                    channel.Method(MethodId.BasicGetEmpty).Text("").End();
+                break;
+            case ClientMethod.Flow { Active: true }:
+                Respond(method)?.Bit(true).End();
+                break;
+            case { Id: MethodId.AccessRequest }:
+                Respond(method)?.Short(1).End();
+                break;
+            default:
+                await ExecutePlainAsync(method);
+                Respond(method)?.End();
+                break;
+        }
+    }
+
+    /// <summary>Gives back what the client holds, and confirms what it has published.</summary>
+    public async Task CloseAsync()
+    {
+        _replies?.End();
+        try
+        {
+            await Consumers.CloseAsync();
+            await Publisher.DrainAsync();
+        }
+        finally
+        {
+            Publisher.Close();
+        }
+    }
+
+    /// <summary>The methods whose response has no fields.</summary>
+    private Task ExecutePlainAsync(ClientMethod method)
+    {
+        switch (method)
+        {
+            case ClientMethod.DeclareExchange declare:
+                return _exchanges.DeclareAsync(declare.Request);
+            case ClientMethod.DeleteExchange delete:
+                return _exchanges.DeleteAsync(delete.Name, delete.IfUnused);
+            case ClientMethod.Bind { IsToQueue: true, Target: "" } bind:
+                var queue = NameOf("");
+                return _exchanges.BindAsync(bind.Request with { Target = queue, Key = bind.Key.Length > 0 ? bind.Key : queue });
+            case ClientMethod.Bind bind:
+                return _exchanges.BindAsync(bind.Request);
+            case ClientMethod.Qos { PrefetchBytes: 0 } qos:
+                Consumers.SetPrefetch(qos.PrefetchCount, qos.Global);
+                break;
+            case ClientMethod.Recover { Requeue: true }:
+                Consumers.Unsettled.Select(0, multiple: true).ForEach(delivery => Consumers.Settle(delivery, Settlement.Requeued));
+                break;
+            case { Id: MethodId.ConfirmSelect } when !Publisher.IsTransactional:
+                Publisher.Confirms = true;
+                break;
+            case { Id: MethodId.TxSelect } when !Publisher.Confirms:
+                Publisher.IsTransactional = true;
+                break;
+            case { Id: MethodId.TxCommit } when Publisher.IsTransactional:
+                return CommitAsync();
+            case { Id: MethodId.TxRollback } when Publisher.IsTransactional:
+                Publisher.Rollback();
+                foreach (var delivery in Consumers.Unsettled.All)
+                    delivery.Pending = null;
+                break;
+            default:
+                throw RefusalOf(method.Id);
+        }
+
+        return Task.CompletedTask;
+    }
+
+    private static AmqpException RefusalOf(MethodId id) =>
+        id switch
+        {
+            MethodId.ChannelFlow => new(ReplyCode.NotImplemented, "active=false"),
+            MethodId.BasicQos => new(ReplyCode.NotImplemented, "prefetch_size!=0"),
+            MethodId.BasicRecover or MethodId.BasicRecoverAsync => new(ReplyCode.NotImplemented, "requeue=false"),
+            MethodId.ConfirmSelect => AmqpException.Precondition("cannot switch from tx to confirm mode"),
+            MethodId.TxSelect => AmqpException.Precondition("cannot switch from confirm to tx mode"),
+            MethodId.TxCommit or MethodId.TxRollback => AmqpException.Precondition("channel is not transactional"),
+            _ => new(ReplyCode.CommandInvalid, "unimplemented method"),
+        };
+
+    /// <summary>The publishes come first, so an interrupted commit may repeat work, but loses none.</summary>
+    private async Task CommitAsync()
+    {
+        await Publisher.CommitAsync();
+        foreach (var delivery in Consumers.Unsettled.All.Where(delivery => delivery.Pending is not null).ToList())
+            Consumers.Settle(delivery, delivery.Pending!.Value);
+    }
+
+    private async Task ConsumeAsync(ClientMethod.Consume method)
+    {
+        var name = NameOf(method.Queue);
+        var tag = method.Tag.Length > 0 ? method.Tag : $"amq.ctag-{session.Node.NewId()}";
+        if (Consumers.Has(tag) || _replies?.Tag == tag)
+            throw new AmqpException(ReplyCode.NotAllowed, $"attempt to reuse consumer tag '{tag}'");
+        if (name == ReplyConsumer.PseudoQueue)
+        {
+            if (!method.NoAck || _replies is not null)
+                throw AmqpException.Precondition(method.NoAck ? "reply consumer already set" : "reply consumer cannot acknowledge");
+            _replies = new(tag, Consumers, session);
+        }
+        else
+        {
+            await Consumers.ConsumeAsync(name, new(tag, method.NoAck, method.Exclusive, method.Arguments));
+        }
+
+        Respond(method)?.Text(tag).End();
+    }
+
+    private Task CancelAsync(string tag)
+    {
+        if (_replies?.Tag != tag)
+            return Consumers.CancelAsync(tag);
+        _replies.End();
+        _replies = null;
+        return Task.CompletedTask;
+    }
+
+    /// <summary>An empty name stands for the queue that the channel has declared last.</summary>
+    private string NameOf(string queue) =>
+        queue.Length > 0 ? queue : _lastDeclared ?? throw new AmqpException(ReplyCode.NotFound, "no previously declared queue");
+
+    private FrameWriter? Respond(ClientMethod method) => method.NoWait ? null : channel.Method(method.ResponseId);
+}

@@ -1,0 +1,248 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// The tie between a channel and the leader of one partition of a queue; see <see cref="QueueConsumers"/> for the other end. It begins a
+/// new epoch whenever its consumers change or messages may have been lost, and drops the reports of earlier epochs. So a change of the
+/// leader is only a pause for the client. The links call it on any thread, and all else runs on the strand.
+/// </summary>
+internal sealed class Attachment : ILinkReceiver
+{
+    private readonly ChannelConsumers _channel;
+    private readonly ClientSession _session;
+    private readonly int _partition;
+    private readonly Uuid _id;
+
+    /// <summary>The settlements that no leader has stored yet, by the serial number of their update.</summary>
+    private readonly Queue<(long Serial, List<QueueUpdate.SettledMessage> Settled)> _unstored = new();
+
+    /// <summary>The update that this turn gathers.</summary>
+    private QueueUpdate? _next;
+    private volatile int _leader = NodeId.None.Value;
+    private int _epoch;
+    private long _serial;
+    private Phase _phase = Phase.Detached;
+    private int _retryPauseMs;
+    private long _retryAtMs = long.MinValue;
+    private bool _isLeaving;
+
+    public Attachment(AmqpQueue queue, int partition, ChannelConsumers channel, ClientSession session)
+    {
+        Queue = queue;
+        _partition = partition;
+        _channel = channel;
+        _session = session;
+        _id = session.Node.NewId();
+        session.Gateway.Addresses.Add(_id, this);
+        session.DependsOnNode = true;
+        channel.Touch(this);
+    }
+
+    private enum Phase
+    {
+        Detached,
+        Attaching,
+        Attached,
+        Ended,
+    }
+
+    public AmqpQueue Queue { get; }
+
+    /// <summary>By the id of the consumer.</summary>
+    public SortedDictionary<int, Feed> Feeds { get; } = [];
+
+    /// <summary>Its queue is deleted, or its channel closed.</summary>
+    public bool HasEnded => _phase == Phase.Ended;
+
+    /// <summary>The leader knows its consumers, or there is nothing to know any more.</summary>
+    public bool IsKnown => _phase is Phase.Attached or Phase.Ended;
+
+    /// <summary>The same, and all its settlements are stored.</summary>
+    public bool IsStored => HasEnded || (IsKnown && _unstored.Count == 0 && _next is null);
+
+    /// <summary>True until the leader has responded to a basic.get.</summary>
+    public bool WantsOne { get; private set; }
+
+    private QueueUpdate Next
+    {
+        get
+        {
+            _channel.Touch(this);
+            return _next ??= new();
+        }
+    }
+
+    public void Settle(long offset, int leaderEpoch, Settlement outcome)
+    {
+        if (!HasEnded)
+            Next.Settled.Add(
+                new()
+                {
+                    Offset = offset,
+                    LeaderEpoch = leaderEpoch,
+                    Outcome = (sbyte)outcome,
+                }
+            );
+    }
+
+    public void Grant(int consumer, (long Count, long Bytes) limit) =>
+        Next.Credits.Add(
+            new()
+            {
+                Consumer = consumer,
+                CountMax = limit.Count,
+                BytesMax = limit.Bytes,
+            }
+        );
+
+    public void AskForOne() => WantsOne = Next.WantsOne = true;
+
+    /// <summary>Begins a new epoch. The deliveries that the client has not got go back to the queue.</summary>
+    public void Renew()
+    {
+        if (HasEnded)
+            return;
+        _phase = Phase.Detached;
+        Next.Credits.Clear();
+        foreach (var feed in Feeds.Values)
+            _channel.Restart(feed);
+    }
+
+    /// <summary>The channel closes, and waits for <see cref="IsStored"/>.</summary>
+    public void Leave()
+    {
+        _isLeaving = true;
+        WantsOne = false;
+        Renew();
+    }
+
+    public void End()
+    {
+        if (_leader != NodeId.None.Value && !HasEnded)
+            Send(new() { IsLast = true });
+        _phase = Phase.Ended;
+        WantsOne = false;
+        _session.Gateway.Addresses.Remove(_id);
+    }
+
+    /// <summary>Sends what the turn has gathered. False if it waits for a leader, and must be called again.</summary>
+    public bool TryFlush()
+    {
+        if (_phase == Phase.Detached && !TryBeginEpoch())
+            return HasEnded;
+        if (_next is { } update && !HasEnded)
+        {
+            Send(update);
+            if (update.Settled.Count > 0)
+                _unstored.Enqueue((_serial, update.Settled));
+        }
+
+        _next = null;
+        return true;
+    }
+
+    public void OnMessage(Incoming message) => _channel.Post(() => OnReport((QueueReport)message.Body));
+
+    public void OnBreak(NodeId peer, bool isGone)
+    {
+        if (peer.Value == _leader)
+            _channel.Post(Renew);
+    }
+
+    private void OnReport(QueueReport report)
+    {
+        if (report.Epoch != _epoch || _phase is Phase.Detached or Phase.Ended)
+            return;
+        if (report.IsLost)
+        {
+            Renew();
+            return;
+        }
+
+        _phase = Phase.Attached;
+        _retryPauseMs = 0;
+        _retryAtMs = long.MinValue;
+        while (_unstored.TryPeek(out var first) && first.Serial <= report.StoredSerial)
+            _unstored.Dequeue();
+        WantsOne &= report.ReadyCount < 0;
+        _channel.OnReport(this, report);
+        foreach (var id in report.Refused)
+            _channel.Cancel(Feeds[id].Consumer);
+    }
+
+    private bool TryBeginEpoch()
+    {
+        var monotonicMs = _session.Node.MonotonicMs;
+        if (_session.Topology.FindQueue(Queue.Id) is null)
+        {
+            _channel.OnDeleted(Queue);
+            return false;
+        }
+
+        var leader = NodeId.None;
+        if (monotonicMs >= _retryAtMs)
+        {
+            leader = Queue.LeaderOf(_partition, _session.Node);
+            _retryPauseMs = RetryPauses.After(_retryPauseMs);
+            _retryAtMs = monotonicMs + _retryPauseMs;
+        }
+
+        if (leader == NodeId.None)
+        {
+            _session.Alarm.WakeBy(_retryAtMs);
+            return false;
+        }
+
+        _leader = leader.Value;
+        _epoch++;
+        _phase = Phase.Attaching;
+        Describe(_next ??= new());
+        return true;
+    }
+
+    private void Describe(QueueUpdate update)
+    {
+        update.State = new()
+        {
+            Consumers = [.. Feeds.Values.Select(feed => feed.Consumer.Describe())],
+            Held =
+            [
+                .. _channel
+                    .Unsettled.Of(this)
+                    .Select(held => new QueueUpdate.HeldMessage { Offset = held.Offset, LeaderEpoch = held.LeaderEpoch }),
+            ],
+            IsForced = _session.IsForced,
+        };
+        if (_session.Node.Rules.RepeatsSettlements)
+            update.Settled.InsertRange(0, _unstored.SelectMany(sent => sent.Settled));
+        _unstored.Clear();
+        // A message that was requeued may be with the client again.
+        var offsets = update.State.Held.Select(held => held.Offset).ToHashSet();
+        update.Settled.RemoveAll(settled => (Settlement)settled.Outcome == Settlement.Requeued && offsets.Contains(settled.Offset));
+        update.WantsOne = WantsOne;
+    }
+
+    private void Send(QueueUpdate update)
+    {
+        update.Queue = Queue.Id;
+        update.Partition = _partition;
+        update.Attachment = _id;
+        update.Epoch = _epoch;
+        update.Serial = ++_serial;
+        foreach (var settled in update.Settled)
+        {
+            if (settled is { Outcome: (sbyte)Settlement.Requeued, FirstSerial: 0 })
+                settled.FirstSerial = _serial;
+        }
+
+        update.IsUrgent = _isLeaving;
+        _session.Gateway.Links.Send(new(_leader), update);
+    }
+}

@@ -1,0 +1,100 @@
+using LogCluster.Protocol;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>A consumer, as its channel knows it.</summary>
+/// <param name="prefetch">0 for no limit.</param>
+internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest request, int prefetch)
+{
+    private const string PriorityArgument = "x-priority";
+    private const string TimeoutArgument = $"x-{QueueOptions.ConsumerTimeoutKey}";
+
+    public int Id => id;
+
+    public string Tag { get; } = request.Tag;
+
+    public AmqpQueue Queue => queue;
+
+    public bool NoAck { get; } = request.NoAck;
+
+    public int Prefetch => prefetch;
+
+    /// <summary>It gets credit only once it is not new, so no delivery overtakes basic.consume-ok.</summary>
+    public ConsumerStatus Status { get; set; } = ConsumerStatus.New;
+
+    public int UnsettledCount { get; set; }
+
+    /// <summary>One for each partition of its queue.</summary>
+    public List<Feed> Feeds { get; } = [];
+
+    /// <summary>Its own limit for an acknowledgement; null if that of its queue counts.</summary>
+    public long? TimeoutMs { get; } = request.Arguments.Find(TimeoutArgument)?.Integer;
+
+    public SurveyResult.ConsumerFacts Facts =>
+        new()
+        {
+            Tag = Tag,
+            Queue = queue.Id,
+            Prefetch = prefetch,
+            NoAck = NoAck,
+            Arguments = Arguments.Bytes,
+            IsExclusive = IsExclusive,
+            IsActive = Status == ConsumerStatus.Active || !new QueueArguments(queue.Arguments).HasSingleActiveConsumer,
+        };
+
+    /// <summary>Only those with a meaning, since others could be large.</summary>
+    private FieldTable Arguments { get; } =
+        FieldTable.Of(new[] { PriorityArgument, TimeoutArgument }.Select(request.Arguments.Find).OfType<Field>());
+
+    private long Priority { get; } = request.Arguments.Find(PriorityArgument)?.Integer ?? 0;
+
+    private bool IsExclusive { get; } = request.Exclusive;
+
+    /// <summary>Throws <see cref="AmqpException"/> unless the queue can have such a consumer.</summary>
+    public static void Check(AmqpQueue queue, ConsumeRequest request, int partitionCount)
+    {
+        foreach (var argument in request.Arguments.Fields)
+        {
+            if (FaultOf(argument) is { } fault)
+                throw AmqpException.Precondition($"invalid arg '{argument.Name}' for {queue}: {fault}");
+        }
+
+        if (request.Exclusive && partitionCount > 1)
+            throw AmqpException.Precondition($"{queue} has several partitions, so no consumer can have it alone");
+    }
+
+    /// <summary>Why a consumer cannot have this argument; null if it can.</summary>
+    private static string? FaultOf(Field argument) =>
+        argument.Name switch
+        {
+            PriorityArgument when argument.Integer is null => "it must be a number",
+            TimeoutArgument => QueueOptions.FaultOf(QueueOptions.ConsumerTimeoutKey, argument),
+            "x-stream-offset" => "the queue is not a stream",
+            _ => null,
+        };
+
+    public QueueUpdate.ConsumerState Describe() =>
+        new()
+        {
+            Id = id,
+            IsExclusive = IsExclusive,
+            Priority = Priority,
+            Status = (sbyte)Status,
+        };
+}
+
+/// <summary>The deliveries of one leader to one consumer. Both figures count from the start of the attachment's epoch.</summary>
+internal sealed class Feed(ChannelConsumer consumer, Attachment attachment)
+{
+    public ChannelConsumer Consumer => consumer;
+
+    public Attachment Attachment => attachment;
+
+    /// <summary>The deliveries that have gone on to the client.</summary>
+    public (long Count, long Bytes) Forwarded { get; set; }
+
+    public (long Count, long Bytes) Granted { get; set; }
+}

@@ -1,0 +1,410 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// The consuming half of a channel: consumers, prefetch, delivery tags and settlements.
+/// <para>
+/// Each leader gets credit for all the room that a consumer has. Several leaders may share that room, under a global prefetch or for a
+/// topic with several partitions. Deliveries that come too early then wait here, in the order of their arrival, so no leader starves. After
+/// a moment they go back to their queues, where other consumers can get them. Their leaders keep their places, and each in turn gets the
+/// next room alone.
+/// </para>
+/// </summary>
+internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
+{
+    /// <summary>The room of a consumer without a prefetch. Its bytes limit it.</summary>
+    private const int UnlimitedRoom = 1 << 16;
+
+    private const int EarlyMsMax = 500;
+
+    /// <summary>A leader has the room to itself for so long, because its queue may be empty by now.</summary>
+    private const int OfferMs = 100;
+
+    /// <summary>How often consumers look for new partitions, in the topics that their queues do not own.</summary>
+    private const int PartitionCheckMs = 5_000;
+
+    private static int CreditBytesMax => Knob.Of(512 << 10);
+
+    private readonly Dictionary<string, ChannelConsumer> _byTag = new(StringComparer.Ordinal);
+
+    /// <summary>By queue, and in the list by partition.</summary>
+    private readonly Dictionary<Uuid, List<Attachment>> _attachments = [];
+
+    private readonly HashSet<Attachment> _touched = [];
+    private readonly HashSet<ChannelConsumer> _needCredit = [];
+    private readonly List<Arrival> _arrivals = [];
+
+    /// <summary>The feeds whose deliveries went back, in the order in which those had come.</summary>
+    private readonly List<Feed> _passedOver = [];
+    private (Feed? Feed, long EndMs) _offer;
+    private int _lastConsumerId;
+    private ulong _lastTag;
+    private int _prefetch;
+    private int _globalPrefetch;
+    private long _partitionCheckAtMs = long.MaxValue;
+
+    /// <summary>Whether the request for one message, which waits, wants no acknowledgement; null without such a request.</summary>
+    private bool? _getNoAck;
+
+    public UnsettledDeliveries Unsettled { get; } = new();
+
+    /// <summary>When it must be flushed without any other cause, on the monotonic clock.</summary>
+    public long DueMs =>
+        Math.Min(
+            Math.Min(
+                Math.Min(_partitionCheckAtMs, Unsettled.TimeoutCheckAtMs),
+                _arrivals is [var first, ..] ? first.AtMs + EarlyMsMax : long.MaxValue
+            ),
+            _needCredit.Count > 0 && session.ThrottledUntilMs > Node.MonotonicMs ? session.ThrottledUntilMs : long.MaxValue
+        );
+
+    /// <summary>It waits for a leader, a time, or room in the output.</summary>
+    public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
+
+    public IEnumerable<ChannelConsumer> All => _byTag.Values;
+
+    /// <summary>That of the next consumer.</summary>
+    public int Prefetch => _prefetch;
+
+    private AmqpContext Node => session.Node;
+
+    /// <inheritdoc cref="IChannel.IsOutputFull"/>
+    public bool IsOutputFull => channel.IsOutputFull;
+
+    public bool Has(string tag) => _byTag.ContainsKey(tag);
+
+    /// <summary>As in RabbitMQ, a limit for each consumer counts for later ones, and ends the limit for the channel.</summary>
+    public void SetPrefetch(int count, bool isGlobal)
+    {
+        _globalPrefetch = isGlobal ? count : 0;
+        _prefetch = isGlobal ? _prefetch : count;
+        _needCredit.UnionWith(_byTag.Values);
+    }
+
+    /// <summary>Adds a consumer with a tag that is not in use. The caller must respond in the same turn.</summary>
+    public async Task ConsumeAsync(string queueName, ConsumeRequest request)
+    {
+        var (queue, tag) = (session.Readable(queueName), request.Tag);
+        ChannelConsumer.Check(queue, request, queue.PartitionCount(Node.Image));
+        var consumer = new ChannelConsumer(++_lastConsumerId, queue, request, _prefetch);
+        session.CountObjects(1);
+        _byTag.Add(tag, consumer);
+        AddFeeds(consumer);
+        await WaitForLeadersAsync(consumer);
+        if (!Has(tag))
+            throw consumer.Feeds[0].Attachment.HasEnded
+                ? session.NotFound("queue", queue.Name)
+                : new(ReplyCode.AccessRefused, $"{queue} in exclusive use");
+        consumer.Status = ConsumerStatus.Accepted;
+        _needCredit.Add(consumer);
+    }
+
+    public Task CancelAsync(string tag)
+    {
+        if (!_byTag.TryGetValue(tag, out var consumer))
+            return Task.CompletedTask;
+        Remove(consumer);
+        return WaitForLeadersAsync(consumer);
+    }
+
+    /// <summary>Sends the first message of a queue. False if it has none.</summary>
+    public async Task<bool> TryGetAsync(string queueName, bool noAck)
+    {
+        var queue = session.Readable(queueName);
+        await session.Waits.UntilClientMayAsync(() => Node.MonotonicMs >= session.ThrottledUntilMs);
+        _getNoAck = noAck;
+        var attachments = AttachmentsOf(queue);
+        var first = (int)(_lastTag % (ulong)attachments.Count);
+        for (var i = 0; i < attachments.Count && _getNoAck is not null; i++)
+        {
+            var attachment = attachments[(first + i) % attachments.Count];
+            attachment.AskForOne();
+            await session.Waits.UntilAsync(() => !attachment.WantsOne || attachment.HasEnded, "the leader of a queue");
+            if (attachment.HasEnded && _getNoAck is not null)
+                throw session.NotFound("queue", queue.Name);
+        }
+
+        return _getNoAck is null;
+    }
+
+    public void Settle(UnsettledDelivery delivery, Settlement outcome)
+    {
+        Unsettled.Remove(delivery);
+        delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome);
+        if (delivery.Consumer is not { } consumer)
+            return;
+        consumer.UnsettledCount--;
+        _needCredit.Add(consumer);
+    }
+
+    /// <summary>Ends all consumers, requeues all that the client holds, and waits until that is stored.</summary>
+    public async Task CloseAsync()
+    {
+        _byTag.Values.ToList().ForEach(Remove);
+        Unsettled.All.ToList().ForEach(delivery => Settle(delivery, Settlement.Requeued));
+        var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
+        attachments.ForEach(attachment => attachment.Leave());
+        _partitionCheckAtMs = long.MaxValue;
+        try
+        {
+            await session.Waits.UntilCleanAsync(() => attachments.TrueForAll(attachment => attachment.IsStored), "the leader of a queue");
+        }
+        finally
+        {
+            attachments.ForEach(attachment => OnDeleted(attachment.Queue));
+        }
+    }
+
+    /// <summary>Forwards the deliveries that have room, and sends the new credit and the settlements to the leaders.</summary>
+    public void Flush()
+    {
+        Unsettled.CheckTimeouts(Node.MonotonicMs);
+        if (_partitionCheckAtMs <= Node.MonotonicMs)
+        {
+            _partitionCheckAtMs = long.MaxValue;
+            _byTag.Values.ToList().ForEach(AddFeeds);
+        }
+
+        ForwardArrivals();
+        while (_arrivals is [var early, ..] && Node.MonotonicMs - early.AtMs >= EarlyMsMax)
+        {
+            _passedOver.AddRange([
+                .. _arrivals.Select(arrival => arrival.Feed).Where(feed => feed.Attachment == early.Feed.Attachment).Except(_passedOver),
+            ]);
+            early.Feed.Attachment.Renew();
+        }
+
+        GrantCredit();
+        if (_touched.Count == 0)
+            return;
+        foreach (var attachment in _touched.ToList())
+        {
+            if (attachment.TryFlush())
+                _touched.Remove(attachment);
+        }
+    }
+
+    public void Touch(Attachment attachment)
+    {
+        if (_touched.Add(attachment))
+            channel.Touch();
+    }
+
+    /// <inheritdoc cref="IChannel.Post"/>
+    public void Post(Action action) => channel.Post(action);
+
+    /// <summary>The attachment of a feed begins a new epoch.</summary>
+    public void Restart(Feed feed)
+    {
+        feed.Forwarded = feed.Granted = default;
+        _arrivals.RemoveAll(arrival => arrival.Feed == feed);
+        _needCredit.Add(feed.Consumer);
+    }
+
+    public void OnReport(Attachment attachment, QueueReport report)
+    {
+        if (report.Deliveries.Count == 0 || channel.HasFailed)
+            return;
+        session.Rights.RequireReading(attachment.Queue);
+        var monotonicMs = Node.MonotonicMs;
+        foreach (var message in report.Deliveries)
+        {
+            if (message.Consumer == 0)
+                SendGot(attachment, message, report);
+            else
+                _arrivals.Add(new(attachment.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs));
+        }
+
+        ForwardArrivals();
+    }
+
+    /// <summary>Forgets a queue. The client may still settle its messages.</summary>
+    public void OnDeleted(AmqpQueue queue)
+    {
+        if (!_attachments.Remove(queue.Id, out var attachments))
+            return;
+        attachments[0].Feeds.Values.ToList().ForEach(feed => Cancel(feed.Consumer));
+        attachments.ForEach(attachment => attachment.End());
+        session.CountObjects(-attachments.Count);
+    }
+
+    /// <summary>Passes a message on with the next tag.</summary>
+    public void Deliver(string consumerTag, bool isRedelivered, AmqpMessage message) =>
+        channel.Deliver(consumerTag, ++_lastTag, isRedelivered, message);
+
+    /// <summary>Counts deliveries in the client's quota, and in the figures of the node.</summary>
+    public void Charge(int count, long bytes)
+    {
+        Node.Metrics?.Delivered.Add(count);
+        Node.Traffic.OnFetched(bytes);
+        if (Node.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
+            session.ThrottledUntilMs = Math.Max(session.ThrottledUntilMs, Node.MonotonicMs + pauseMs);
+    }
+
+    private Task WaitForLeadersAsync(ChannelConsumer consumer) =>
+        session.Waits.UntilAsync(() => consumer.Feeds.TrueForAll(feed => feed.Attachment.IsKnown), "the leader of a queue");
+
+    private List<Attachment> AttachmentsOf(AmqpQueue queue)
+    {
+        var attachments = _attachments.GetValueOrDefault(queue.Id) ?? [];
+        for (var count = queue.PartitionCount(Node.Image); attachments.Count < count; )
+        {
+            session.CountObjects(1);
+            attachments.Add(new(queue, attachments.Count, this, session));
+            _attachments[queue.Id] = attachments;
+        }
+
+        return attachments;
+    }
+
+    private void AddFeeds(ChannelConsumer consumer)
+    {
+        foreach (var attachment in AttachmentsOf(consumer.Queue).Skip(consumer.Feeds.Count))
+        {
+            consumer.Feeds.Add(attachment.Feeds[consumer.Id] = new(consumer, attachment));
+            attachment.Renew();
+        }
+
+        if (consumer.Queue is { IsInMemory: false, Record.OwnsTopic: false })
+            _partitionCheckAtMs = Math.Min(_partitionCheckAtMs, Node.MonotonicMs + PartitionCheckMs);
+    }
+
+    /// <summary>Ends a consumer against its will.</summary>
+    public void Cancel(ChannelConsumer consumer)
+    {
+        Remove(consumer);
+        if (consumer.Status != ConsumerStatus.New)
+            channel.Cancel(consumer.Tag);
+    }
+
+    private void Remove(ChannelConsumer consumer)
+    {
+        _byTag.Remove(consumer.Tag);
+        session.CountObjects(-1);
+        foreach (var feed in consumer.Feeds)
+        {
+            feed.Attachment.Renew();
+            feed.Attachment.Feeds.Remove(consumer.Id);
+            _passedOver.Remove(feed);
+        }
+    }
+
+    private int RoomOf(ChannelConsumer consumer)
+    {
+        if (consumer.Status == ConsumerStatus.New || session.IsEnding || channel.HasFailed)
+            return 0;
+        var own = consumer.Prefetch == 0 ? UnlimitedRoom : consumer.Prefetch - consumer.UnsettledCount;
+        var shared = _globalPrefetch == 0 ? UnlimitedRoom : _globalPrefetch - Unsettled.PushedCount;
+        return consumer.NoAck ? UnlimitedRoom : Math.Max(0, Math.Min(own, shared));
+    }
+
+    private void ForwardArrivals()
+    {
+        var keptCount = 0;
+        var bytes = 0L;
+        for (var i = 0; i < _arrivals.Count; i++)
+        {
+            var (feed, message, leaderEpoch, _) = _arrivals[i];
+            var consumer = feed.Consumer;
+            if (RoomOf(consumer) == 0)
+            {
+                _arrivals[keptCount++] = _arrivals[i];
+                continue;
+            }
+
+            Deliver(consumer.Tag, message.IsRedelivered, new(message.Content));
+            Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck);
+            feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
+            consumer.Status = ConsumerStatus.Active;
+            _passedOver.Remove(feed);
+            _needCredit.Add(consumer);
+            bytes += message.Content.Length;
+        }
+
+        if (keptCount < _arrivals.Count)
+            Charge(_arrivals.Count - keptCount, bytes);
+        _arrivals.RemoveRange(keptCount, _arrivals.Count - keptCount);
+    }
+
+    private void SendGot(Attachment attachment, QueueReport.DeliveredMessage got, QueueReport report)
+    {
+        channel.DeliverOne(++_lastTag, got.IsRedelivered, new(got.Content), report.ReadyCount);
+        Track(new(_lastTag, attachment, Consumer: null, got.Offset, report.LeaderEpoch), _getNoAck!.Value);
+        Charge(1, got.Content.Length);
+        _getNoAck = null;
+    }
+
+    private void Track(UnsettledDelivery delivery, bool noAck)
+    {
+        if (noAck)
+        {
+            delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, Settlement.Accepted);
+            return;
+        }
+
+        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.Attachment.Queue.Options.ConsumerTimeoutMs;
+        delivery.TimeoutAtMs = timeoutMs is null ? long.MaxValue : Node.MonotonicMs + timeoutMs.Value;
+        Unsettled.Add(delivery);
+        delivery.Consumer?.UnsettledCount += 1;
+    }
+
+    /// <summary>A client that does not read, or is above its quota, gets no more bytes. So its messages wait in their queues.</summary>
+    private void GrantCredit()
+    {
+        if (_globalPrefetch > 0)
+            _needCredit.UnionWith(_byTag.Values);
+        if (_needCredit.Count == 0)
+            return;
+        const int BudgetParts = 64;
+        var bytes = Math.Clamp(
+            Math.Min(Node.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
+            1,
+            CreditBytesMax
+        );
+        if (session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs)
+            return;
+        var favoured = NextOffer();
+        foreach (var consumer in _needCredit.Where(consumer => _byTag.GetValueOrDefault(consumer.Tag) == consumer))
+        {
+            var room = RoomOf(consumer);
+            foreach (var feed in consumer.Feeds)
+            {
+                if (favoured is not null && feed != favoured)
+                    continue;
+                var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
+                var count = feed.Forwarded.Count + room;
+                // A delivery alone changes no count, and causes no update while enough bytes are left.
+                if (count == feed.Granted.Count && (room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
+                    continue;
+                feed.Granted = (count, feed.Forwarded.Bytes + share);
+                feed.Attachment.Grant(consumer.Id, feed.Granted);
+            }
+        }
+
+        if (favoured is null)
+            _needCredit.Clear();
+    }
+
+    /// <summary>The feed that alone gets credit now; null if all do.</summary>
+    private Feed? NextOffer()
+    {
+        if (_offer.Feed is { } offered && _offer.EndMs <= Node.MonotonicMs)
+            _passedOver.Remove(offered);
+        var next = _passedOver.Count == 0 ? null : _passedOver.Find(feed => RoomOf(feed.Consumer) > 0);
+        if (next != _offer.Feed)
+            _offer = (next, Node.MonotonicMs + OfferMs);
+        if (next is not null)
+            session.Alarm.WakeBy(_offer.EndMs);
+        return next;
+    }
+
+    /// <summary>A delivery that has come from its leader, and has not gone on to the client.</summary>
+    private readonly record struct Arrival(Feed Feed, QueueReport.DeliveredMessage Message, int LeaderEpoch, long AtMs);
+}

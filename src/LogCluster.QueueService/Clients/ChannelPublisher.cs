@@ -1,0 +1,246 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// The publishing half of a channel. It checks and routes each message at its publish, hands it to the writers of its queues, and
+/// confirms it when all of them have it. Confirms leave in the order of the publishes. A transaction keeps its messages until the commit.
+/// </summary>
+internal sealed class ChannelPublisher
+{
+    private readonly IChannel _channel;
+    private readonly ClientSession _session;
+    private readonly Action _onDone;
+    private readonly MemoryCharge _transactionMemory;
+    private readonly List<Routed> _transaction = [];
+    private readonly List<string> _keys = [];
+
+    /// <summary>The number is that of the confirm, or 0.</summary>
+    private readonly Queue<(Publication Publication, ulong Number, int InflowBytes)> _underWay = new();
+
+    private ulong _lastNumber;
+    private long _refusedCount;
+    private long _progressMs;
+    private bool _isNoticePosted;
+
+    public ChannelPublisher(IChannel channel, ClientSession session)
+    {
+        _channel = channel;
+        _session = session;
+        _transactionMemory = new(session.Node.Budgets.AmqpTemporary);
+        _onDone = OnDone;
+    }
+
+    public bool Confirms { get; set; }
+
+    public bool IsTransactional { get; set; }
+
+    /// <summary>Since when it waits for its oldest message, on the monotonic clock; <see cref="long.MaxValue"/> without one.</summary>
+    public long WaitingSinceMs => _underWay.Count > 0 ? _progressMs : long.MaxValue;
+
+    private AmqpContext Node => _session.Node;
+
+    /// <summary>Takes over the memory of the message, unless it throws.</summary>
+    /// <param name="replyAddress">That of the channel's consumer of direct replies.</param>
+    public void Publish(in PublishRequest request, string? replyAddress)
+    {
+        var routed = Route(request, replyAddress);
+        var bytes = request.Message.MemoryBytes;
+        if (IsTransactional)
+        {
+            bytes += routed.Queues.Count * sizeof(long);
+            if (_transactionMemory.Bytes + bytes > Node.Budgets.AmqpTemporary.FreeBytes)
+                throw AmqpException.Precondition("the transaction is too large for the memory of the node");
+            _transactionMemory.Set(_transactionMemory.Bytes + bytes);
+            _transaction.Add(routed);
+            _session.Inflow.Drop(request.Message);
+        }
+        else
+        {
+            Send(routed, (_session.Inflow.Budget, bytes), inflowBytes: bytes);
+        }
+
+        Node.Quotas.ChargeProduced(_session.Client, (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count));
+    }
+
+    /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
+    public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to take a message");
+
+    /// <summary>As in RabbitMQ, a commit that fails or is interrupted may have reached some queues.</summary>
+    public async Task CommitAsync()
+    {
+        var refusedCount = _refusedCount;
+        // The right may have been revoked since the publish.
+        foreach (
+            var entry in _transaction
+                .SelectMany(routed => routed.Exchange is null ? routed.Queues : (IEnumerable<Destination>)[routed.Exchange])
+                .Distinct()
+        )
+            _session.Rights.Require(entry, AclOperation.Write, entry.Guarded);
+        var hasLostQueue = _transaction.Exists(routed => routed.Queues.Exists(queue => _session.Topology.FindQueue(queue.Id) is null));
+        foreach (var routed in _transaction)
+        {
+            Node.Budgets.AmqpTemporary.Charge(routed.Message.MemoryBytes);
+            Send(routed, (Node.Budgets.AmqpTemporary, routed.Message.MemoryBytes), inflowBytes: 0);
+        }
+
+        Rollback();
+        await DrainAsync();
+        if (hasLostQueue || _refusedCount > refusedCount)
+            throw AmqpException.Precondition("partial tx completion");
+    }
+
+    public void Rollback()
+    {
+        _transaction.Clear();
+        _transactionMemory.Set(0);
+    }
+
+    /// <summary>Stops waiting for the messages that are under way. They still go to their queues.</summary>
+    public void Close()
+    {
+        Rollback();
+        while (_underWay.TryDequeue(out var sent))
+            _session.Inflow.ReleaseMessage(sent.InflowBytes);
+    }
+
+    /// <summary>Confirms the messages that are done, with one call for each run of equal outcomes.</summary>
+    public void Flush()
+    {
+        while (_underWay.TryPeek(out var first) && first.Publication.IsDone)
+        {
+            var isRefused = first.Publication.IsRefused;
+            var last = first;
+            var count = 0;
+            for (; _underWay.TryPeek(out var next) && next.Publication.IsDone && next.Publication.IsRefused == isRefused; count++)
+            {
+                last = _underWay.Dequeue();
+                _session.Inflow.ReleaseMessage(last.InflowBytes);
+            }
+
+            _progressMs = Node.MonotonicMs;
+            Node.Metrics?.Published.Add(count);
+            if (isRefused)
+            {
+                _refusedCount += count;
+                Node.Metrics?.Refused.Add(count);
+            }
+
+            if (last.Number > 0)
+                _channel.Confirm(last.Number, count, isTaken: !isRefused);
+        }
+    }
+
+    private Routed Route(in PublishRequest request, string? replyAddress)
+    {
+        if (request.BodyBytes > AmqpMessage.BodyBytesMax)
+            throw AmqpException.Precondition(
+                $"message size {request.BodyBytes} is larger than configured max size {AmqpMessage.BodyBytesMax}"
+            );
+        var exchange =
+            request.Exchange.Length == 0
+                ? null
+                : _session.FindExchange(request.Exchange, AclOperation.Write) ?? throw _session.NotFound("exchange", request.Exchange);
+        if (exchange is { Record.IsInternal: true })
+            throw new AmqpException(ReplyCode.AccessRefused, $"cannot publish to internal {exchange}");
+
+        var routed = new Routed(Prepare(request.Message, replyAddress), exchange, request.Mandatory);
+        var headers = request.Message.Properties.Headers;
+        FindKeys(request.Key, headers);
+        if (exchange is not null)
+        {
+            routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues) is not null;
+            return routed;
+        }
+
+        foreach (var key in _keys)
+        {
+            if (ReplyConsumer.TryParse(key) is { } address)
+                (routed.Replies ??= []).Add(address);
+            else if (_session.FindQueue(key, AclOperation.Write) is { } queue)
+                routed.Queues.Add(queue);
+        }
+
+        return routed;
+    }
+
+    /// <summary>Checks the properties that have a meaning, and returns the message as consumers get it.</summary>
+    private AmqpMessage Prepare(AmqpMessage message, string? replyAddress)
+    {
+        var properties = message.Properties;
+        if (properties.Bytes.Length > MessageProperties.BytesMax)
+            throw AmqpException.Precondition($"the properties of a message may have at most {MessageProperties.BytesMax} bytes");
+        if (properties.UserId is { } user && user != _session.User)
+            throw AmqpException.Precondition($"user_id property set to '{user}' but authenticated user was '{_session.User}'");
+        if (properties is { Expiration: { } expiration, TtlMs: not <= QueueArguments.DurationMsMax })
+            throw AmqpException.Precondition($"invalid expiration '{expiration}': it must be a number of milliseconds");
+        if (properties.ReplyTo == ReplyConsumer.PseudoQueue)
+            properties = properties.WithReplyTo(replyAddress ?? throw AmqpException.Precondition("fast reply consumer does not exist"));
+        if (properties.Headers.Find("BCC") is not null)
+            properties = properties.WithHeaders(FieldTable.Of(properties.Headers.Fields.Where(field => field.Name != "BCC")));
+        return properties == message.Properties ? message : message.With(properties);
+    }
+
+    private void FindKeys(string routingKey, FieldTable headers)
+    {
+        _keys.Clear();
+        _keys.Add(routingKey);
+        foreach (var name in (ReadOnlySpan<string>)["CC", "BCC"])
+        {
+            if (headers.Find(name) is not { } header)
+                continue;
+            var items = header.Items ?? throw AmqpException.Precondition($"invalid message: the header {name} must be an array");
+            _keys.AddRange([.. items.Select(item => item.Text).OfType<string>().Except(_keys, StringComparer.Ordinal)]);
+        }
+    }
+
+    private void Send(Routed routed, (MemoryBudget, int) memory, int inflowBytes)
+    {
+        var publication = new Publication(routed.Message, memory, _onDone);
+        if (_underWay.Count == 0)
+            _progressMs = Node.MonotonicMs;
+        _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inflowBytes));
+        foreach (var queue in routed.Queues)
+            _session.Gateway.Writers.Write(queue, publication);
+        for (var i = 0; i < routed.Replies?.Count; i++)
+            _ = ReplyAsync(routed.Replies[i], publication);
+        if (routed is { Queues.Count: 0, Replies: null })
+        {
+            Node.Metrics?.Unroutable.Add(1);
+            if (routed.IsMandatory)
+                _channel.Return(routed.Message);
+        }
+
+        publication.EndPart(isTaken: routed is not { IsDenied: true, Queues: [] });
+    }
+
+    private async Task ReplyAsync(ReplyAddress address, Publication publication)
+    {
+        publication.BeginPart();
+        await ReplyConsumer.SendAsync(address, publication.Message.Bytes, _session);
+        publication.EndPart(isTaken: true);
+    }
+
+    /// <summary>All messages of a batch share one turn of the strand.</summary>
+    private void OnDone()
+    {
+        if (!Interlocked.Exchange(ref _isNoticePosted, true))
+            _channel.Post(() => Interlocked.Exchange(ref _isNoticePosted, false));
+    }
+
+    /// <param name="Exchange">Null for the default exchange.</param>
+    private sealed record Routed(AmqpMessage Message, AmqpExchange? Exchange, bool IsMandatory)
+    {
+        public List<AmqpQueue> Queues { get; } = [];
+
+        /// <summary>A binding would have taken it, but has lost its rights.</summary>
+        public bool IsDenied { get; set; }
+
+        public List<ReplyAddress>? Replies { get; set; }
+    }
+}

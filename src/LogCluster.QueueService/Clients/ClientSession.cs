@@ -1,0 +1,156 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quotas;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// A client as the service sees it, and all that the channels of its connection share. A protocol says who asks, and may add its own state.
+/// Only its strand uses it, unless a member says otherwise.
+/// </summary>
+internal class ClientSession
+{
+    private readonly MemoryCharge _objects;
+    private RequestUsage? _usage;
+
+    /// <param name="user">The name that the property user-id of its messages must have.</param>
+    public ClientSession(Gateway gateway, Connection connection, string virtualHost, string user, IStrandOwner owner)
+    {
+        Gateway = gateway;
+        Connection = connection;
+        (VirtualHost, User) = (virtualHost, user);
+        Id = Node.NewId();
+        Strand = new(Node.Loop, owner);
+        Alarm = new(Node.Time, Strand.Wake);
+        Waits = new(Node, Alarm);
+        Rights = new(Node, connection.Caller);
+        Inflow = new(Node, Strand.Wake, connection.Closing);
+        _objects = new(Node.Budgets.AmqpObjects);
+    }
+
+    public Gateway Gateway { get; }
+
+    public Connection Connection { get; }
+
+    public string VirtualHost { get; }
+
+    public string User { get; }
+
+    public Uuid Id { get; }
+
+    public Strand Strand { get; }
+
+    public Alarm Alarm { get; }
+
+    public SessionWaits Waits { get; }
+
+    public SessionRights Rights { get; }
+
+    public Inflow Inflow { get; }
+
+    public AmqpContext Node => Gateway.Node;
+
+    public TopologyCopy Topology => Gateway.Topology;
+
+    public Client Client => new(Connection.Caller, AmqpContext.ClientId, "AMQP", Connection);
+
+    /// <summary>The names of the queues that it may have declared as exclusive.</summary>
+    public HashSet<string> ExclusiveQueues { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>Until then its quota allows no more deliveries, on the monotonic clock.</summary>
+    public long ThrottledUntilMs { get; set; } = long.MinValue;
+
+    /// <summary>The connection is closing, so its consumers get no more messages.</summary>
+    public bool IsEnding { get; set; }
+
+    /// <summary>It closes because the node stops.</summary>
+    public bool IsForced { get; set; }
+
+    /// <summary>It has consumed, or declared a temporary queue. The cluster ends both when it fences this node.</summary>
+    public bool DependsOnNode { get; set; }
+
+    /// <summary>Call it when a turn of the strand begins. The time of each turn counts in the client's quota.</summary>
+    public void BeginTurn() => _usage = Node.Quotas.BeginWork(Client);
+
+    public void EndTurn() => _usage?.ChargeTime();
+
+    /// <summary>Deletes the queues that it has exclusively, because its connection has ended.</summary>
+    public async Task DeleteExclusiveQueuesAsync()
+    {
+        const int RetryPauseMs = 200;
+        foreach (var name in ExclusiveQueues)
+        {
+            while (!Node.IsStopped && Topology.FindQueue(VirtualHost, name) is { } queue && queue.Record.Connection == Id)
+            {
+                if (await Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id }) is null)
+                    await Node.PauseAsync(RetryPauseMs);
+            }
+        }
+    }
+
+    /// <summary>Counts channels, consumers and attachments in the node's budget. Throws if there is no room for more.</summary>
+    public void CountObjects(int change)
+    {
+        const int ObjectBytes = 1_500;
+        if (change > 0 && _objects.Bytes + (change * ObjectBytes) > Node.Budgets.AmqpObjects.FreeBytes)
+            throw new AmqpException(ReplyCode.ResourceError, "the node has no memory for more channels and consumers of this connection");
+        _objects.Set(_objects.Bytes + (change * ObjectBytes));
+    }
+
+    /// <summary>Completes when the topology of this node has every change that a client may know of.</summary>
+    public Task WaitForTopologyAsync() =>
+        Topology.HasLease ? Task.CompletedTask : Waits.UntilAsync(() => Topology.HasLease, "the leader of __amqp_topology");
+
+    /// <summary>Repeats a change of the topology until it has a result.</summary>
+    public Task<ChangeResult> ChangeAsync(IMessage change) =>
+        Waits.RetryAsync(() => Topology.TryChangeAsync(change), "the leader of __amqp_topology");
+
+    /// <summary>The topic whose ACLs count for a queue or an exchange that does not exist yet.</summary>
+    public Resource ResourceOf(string name, bool mustHash = false) =>
+        Resource.Topic(ResourceNames.Of(VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash));
+
+    /// <summary>Finds an exchange on which the client has this right. Without the right it does not learn whether there is one.</summary>
+    public AmqpExchange? FindExchange(string name, AclOperation operation) =>
+        Guard(Topology.FindExchange(VirtualHost, name), "exchange", name, operation);
+
+    /// <summary>The same for a queue.</summary>
+    public AmqpQueue? FindQueue(string name, AclOperation operation) =>
+        Guard(Topology.FindQueue(VirtualHost, name), "queue", name, operation);
+
+    /// <summary>Finds a queue whose messages the client may take. Throws if there is none.</summary>
+    public AmqpQueue Readable(string name)
+    {
+        var queue = FindQueue(name, AclOperation.Read) ?? throw NotFound("queue", name);
+        Rights.RequireReading(queue);
+        return Unlocked(queue);
+    }
+
+    public AmqpException NotFound(string kind, string name) =>
+        new(ReplyCode.NotFound, $"no {Destination.Describe(kind, name, VirtualHost)}");
+
+    /// <summary>Throws if another connection has the queue exclusively.</summary>
+    public AmqpQueue Unlocked(AmqpQueue queue) =>
+        queue.Record.Connection.IsZero || queue.Record.Connection == Id ? queue : throw Locked(queue);
+
+    public static AmqpException Locked(AmqpQueue queue) =>
+        new(ReplyCode.ResourceLocked, $"cannot obtain exclusive access to locked {queue}");
+
+    public void Log(AmqpException reason) =>
+        Node.Runtime.Logging.Of(LogArea.Network).LogAmqpClientFailed(Connection.Remote, Excerpt.OfBytes(reason.ReplyText, 500));
+
+    private T? Guard<T>(T? found, string kind, string name, AclOperation operation)
+        where T : Destination
+    {
+        if (!Rights.IsUnlimited && !Rights.Check(operation, found?.Guarded ?? ResourceOf(name)))
+            throw Rights.Refusal(Destination.Describe(kind, name, VirtualHost), operation, found?.Guarded ?? ResourceOf(name));
+        return found;
+    }
+}

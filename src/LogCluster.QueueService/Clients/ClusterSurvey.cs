@@ -1,0 +1,54 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>Asks all live brokers about their queues and connections. One that does not respond is left out.</summary>
+internal readonly struct ClusterSurvey(Gateway gateway)
+{
+    /// <summary>Responds for this node.</summary>
+    public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, Gateway gateway, LeaderTable leaders)
+    {
+        foreach (var id in survey.Closes)
+            gateway.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, survey.Reason));
+        var connections = survey.WantsConnections ? await gateway.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync() : [];
+        return new()
+        {
+            MetadataOffset = gateway.Node.Image.NextOffset,
+            Leaders = await leaders.DescribeAsync(survey.Queues),
+            Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
+        };
+    }
+
+    public async Task<ILookup<Uuid, SurveyResult.LeaderFacts>> LeadersAsync(List<AmqpQueue> queues) =>
+        (await AskAsync(new() { Queues = queues.ConvertAll(queue => queue.Id) }))
+            .SelectMany(result => result?.Leaders ?? [])
+            .ToLookup(leader => leader.Queue);
+
+    public async Task<List<SurveyResult.ConnectionFacts>> ConnectionsAsync(string? host) =>
+        [
+            .. (await AskAsync(new() { WantsConnections = true }))
+                .SelectMany(result => result?.Connections ?? [])
+                .Where(connection => host is null || connection.VirtualHost == host),
+        ];
+
+    /// <summary>False if a broker has not responded.</summary>
+    public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>
+        !(await AskAsync(new() { Closes = connections.ConvertAll(connection => connection.Id), Reason = reason })).Contains(null);
+
+    public async Task<bool> AllHaveMetadataAsync(long offset) =>
+        (await AskAsync(new())).TrueForAll(result => result?.MetadataOffset >= offset);
+
+    /// <summary>Null stands for a broker that has not responded. A broker of Kafka has no part in AMQP, so it does not count.</summary>
+    private async Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
+    {
+        var (node, links) = (gateway.Node, gateway.Links);
+        var brokers = node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
+        var results = await brokers.Select(broker => links.CallAsync<SurveyResult>(broker, survey)).InOrderAsync();
+        return [.. results.Where((_, index) => !links.RunsKafka(brokers[index]))];
+    }
+}

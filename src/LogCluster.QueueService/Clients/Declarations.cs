@@ -1,0 +1,49 @@
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>The rules that the declarations of exchanges and of queues share.</summary>
+internal static class Declarations
+{
+    /// <summary>Only the server gives such names.</summary>
+    public static bool IsReserved(string name) => name.StartsWith("amq.", StringComparison.Ordinal);
+
+    public static AmqpException Reserved(string kind, string name) =>
+        new(ReplyCode.AccessRefused, $"{kind} name '{name}' contains reserved prefix 'amq.*'");
+
+    /// <summary>RabbitMQ drops line breaks from a name, which shell scripts tend to add.</summary>
+    public static string Strip(string name) => name.Replace("\n", "", StringComparison.Ordinal).Replace("\r", "", StringComparison.Ordinal);
+
+    public static void ThrowIfRefused(this ChangeResult result)
+    {
+        if (result.Refusal != 0)
+            throw new AmqpException((ReplyCode)result.Refusal, result.Text);
+    }
+
+    /// <summary>
+    /// Ends a declaration that changes nothing. Another client may have just made the same one, which not all nodes know yet.
+    /// </summary>
+    public static Task ConfirmKnownAsync(this ClientSession session) =>
+        session.ChangeAsync(new TopologyBarrier { Offset = session.Topology.SeenOffset });
+
+    public static void RequireSame(this Destination current, string property, bool received, bool stored) =>
+        current.RequireSame(property, Field.Of(property, received), Field.Of(property, stored));
+
+    public static void RequireSame(this Destination current, string property, string received, string stored) =>
+        current.RequireSame(property, Field.Of(property, received), Field.Of(property, stored));
+
+    public static void RequireSame(this Destination current, string argument, FieldTable received) =>
+        current.RequireSame(argument, received.Find(argument), current.Arguments.Find(argument));
+
+    private static void RequireSame(this Destination current, string property, Field? received, Field? stored)
+    {
+        if (received?.Identity != stored?.Identity)
+            throw AmqpException.Precondition(
+                $"inequivalent arg '{property}' for {current}: received {Show(received)} but current is {Show(stored)}"
+            );
+
+        static string Show(Field? value) => value is null ? "none" : $"'{value}'";
+    }
+}

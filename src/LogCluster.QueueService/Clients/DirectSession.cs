@@ -1,0 +1,193 @@
+using LogCluster.Core.Security;
+using LogCluster.Messaging.Queues;
+using LogCluster.Networking;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// A session with one channel for a caller that has no connection of its own, such as a call of the management API. Its operations are
+/// those of any client, with the same checks, quotas, budgets and audit log. A refusal throws <see cref="AmqpException"/>. One call at a
+/// time, within the work of <see cref="UseAsync"/>.
+/// </summary>
+internal sealed class DirectSession : IStrandOwner, IChannel
+{
+    private readonly ClientSession _session;
+    private readonly ChannelPublisher _publisher;
+    private readonly ChannelConsumers _consumers;
+    private Exception? _failure;
+    private bool _hasEnded;
+
+    // The results of the running call.
+    private TakenMessage? _taken;
+    private bool _isRefused;
+    private bool _isReturned;
+
+    private DirectSession(Gateway gateway, Connection connection, string virtualHost, string user)
+    {
+        _session = new(gateway, connection, virtualHost, user, this);
+        _publisher = new(this, _session) { Confirms = true };
+        _consumers = new(this, _session);
+    }
+
+    bool IChannel.HasFailed => _failure is not null;
+
+    bool IChannel.IsOutputFull => false;
+
+    /// <summary>Runs some work on a new session. When this completes, its settlements are stored and all other messages are back.</summary>
+    /// <param name="user">The name that the property user-id of its messages must have.</param>
+    public static async Task UseAsync(Gateway gateway, Caller caller, string virtualHost, string user, Func<DirectSession, Task> work)
+    {
+        var node = gateway.Node;
+        using var link = new InnerConnection(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
+        var session = new DirectSession(gateway, link.Connection, virtualHost, user);
+        var running = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
+        session._session.Strand.Post(() => running.SetResult(session.RunAsync(work)));
+        try
+        {
+            await await running.Task;
+        }
+        finally
+        {
+            // The next call gets a new connection, so this one serves the pause that a quota demands.
+            await link.Connection.Mute.WaitAsync(link.Connection);
+        }
+    }
+
+    public Task DeclareAsync(ExchangeRequest request) => CallAsync(() => new ExchangeOperations(_session).DeclareAsync(request));
+
+    public Task DeclareAsync(QueueRequest request) => CallAsync(() => new QueueOperations(_session).DeclareAsync(request));
+
+    public Task BindAsync(BindingRequest request) => CallAsync(() => new ExchangeOperations(_session).BindAsync(request));
+
+    public Task PurgeAsync(string queue) => CallAsync(() => new QueueOperations(_session).PurgeAsync(queue));
+
+    public Task DeleteAsync(Destination entry, bool ifUnused = false, bool ifEmpty = false) =>
+        CallAsync(() =>
+            entry is AmqpQueue
+                ? new QueueOperations(_session).DeleteAsync(entry.Name, ifUnused, ifEmpty)
+                : new ExchangeOperations(_session).DeleteAsync(entry.Name, ifUnused)
+        );
+
+    /// <summary>Waits until all its queues have the message. False if it has reached none.</summary>
+    public async Task<bool> PublishAsync(string exchange, string key, MessageProperties properties, ReadOnlyMemory<byte> body)
+    {
+        var message = AmqpMessage.Of(AmqpMessage.RouteOf(exchange, key), properties, body.Span);
+        (_isRefused, _isReturned) = (false, false);
+        await CallAsync(async () =>
+        {
+            await _session.Inflow.AdmitMessageAsync(message.MemoryBytes, incompleteBytes: 0);
+            try
+            {
+                _publisher.Publish(new(exchange, key, Mandatory: true, message, (ulong)body.Length), replyAddress: null);
+            }
+            catch (AmqpException)
+            {
+                _session.Inflow.Drop(message);
+                throw;
+            }
+
+            await _publisher.DrainAsync();
+        });
+        return _isRefused && !_isReturned ? throw AmqpException.Precondition("a queue has refused the message") : !_isReturned;
+    }
+
+    /// <summary>Takes the first message of a queue, and holds it. Null if the queue is empty.</summary>
+    public async Task<TakenMessage?> TakeAsync(string queue)
+    {
+        _taken = null;
+        await CallAsync(() => _consumers.TryGetAsync(queue, noAck: false));
+        return _taken;
+    }
+
+    /// <summary>Settles all messages that it holds.</summary>
+    public void SettleAll(Settlement outcome) => _consumers.Unsettled.All.ToList().ForEach(held => _consumers.Settle(held, outcome));
+
+    void IChannel.Touch() { }
+
+    void IChannel.Post(Action action) => _session.Strand.Post(action);
+
+    void IChannel.Deliver(string consumerTag, ulong tag, bool isRedelivered, AmqpMessage message) =>
+        throw new InvalidOperationException("A direct session has no consumers.");
+
+    void IChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
+        _taken = new(message, isRedelivered, readyCount);
+
+    void IChannel.Cancel(string consumerTag) { }
+
+    void IChannel.Confirm(ulong lastNumber, int count, bool isTaken) => _isRefused = !isTaken;
+
+    void IChannel.Return(AmqpMessage message) => _isReturned = true;
+
+    void IStrandOwner.OnTurnBeginning() => _session.BeginTurn();
+
+    void IStrandOwner.OnTurnEnding()
+    {
+        _publisher.Flush();
+        try
+        {
+            _consumers.Flush();
+        }
+        catch (AmqpException e)
+        {
+            // The next turn sends what this one has not.
+            _failure ??= e;
+            _session.Strand.Wake();
+        }
+
+        _session.Alarm.WakeBy(_consumers.DueMs);
+        _session.Waits.Check();
+        _session.Inflow.Flush();
+        _session.EndTurn();
+        if (_hasEnded)
+            _session.Alarm.Stop();
+    }
+
+    void IStrandOwner.OnFailure(Exception failure)
+    {
+        if (failure is not AmqpException)
+            _session.Node.Report(failure);
+        _failure ??= failure as AmqpException ?? new AmqpException(ReplyCode.InternalError, "the node has failed; its log says why");
+    }
+
+    private async Task RunAsync(Func<DirectSession, Task> work)
+    {
+        try
+        {
+            await CallAsync(() => new ExchangeOperations(_session).DeclareStandardAsync());
+            await work(this);
+        }
+        finally
+        {
+            await CloseAsync();
+        }
+    }
+
+    private async Task CloseAsync()
+    {
+        try
+        {
+            await _consumers.CloseAsync();
+        }
+        finally
+        {
+            _publisher.Close();
+            _hasEnded = true;
+        }
+    }
+
+    private async Task CallAsync(Func<Task> operation)
+    {
+        await _session.Waits.UntilClientMayAsync(() => !_session.Connection.Mute.IsOn);
+        await _session.WaitForTopologyAsync();
+        await operation();
+        if (_failure is { } failure)
+            throw failure;
+    }
+}
+
+/// <summary>The first message of a queue.</summary>
+/// <param name="ReadyCount">The messages that wait behind it.</param>
+internal sealed record TakenMessage(AmqpMessage Message, bool IsRedelivered, long ReadyCount);

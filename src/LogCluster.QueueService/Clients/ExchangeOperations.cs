@@ -1,0 +1,223 @@
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>Declares, deletes and binds exchanges, with RabbitMQ's checks in RabbitMQ's order.</summary>
+internal readonly struct ExchangeOperations(ClientSession session)
+{
+    private const string Kind = "exchange";
+
+    private static readonly (string Name, string Type)[] Standard =
+    [
+        ("amq.direct", "direct"),
+        ("amq.fanout", "fanout"),
+        ("amq.topic", "topic"),
+        ("amq.headers", "headers"),
+        ("amq.match", "headers"),
+    ];
+
+    public static IReadOnlyList<string> Types { get; } = ["direct", "fanout", "topic", "headers", HashIndex.Type, DelayedExchanges.Type];
+
+    /// <summary>Creates the exchanges that every virtual host has, for its first connection.</summary>
+    public async Task DeclareStandardAsync()
+    {
+        foreach (var (name, type) in Standard)
+        {
+            if (session.Topology.FindExchange(session.VirtualHost, name) is null)
+                await session.ChangeAsync(
+                    new ExchangeRecord
+                    {
+                        VirtualHost = session.VirtualHost,
+                        Name = name,
+                        Resource = session.ResourceOf(name).Name,
+                        Type = type,
+                        IsDurable = true,
+                    }
+                );
+        }
+    }
+
+    public async Task DeclareAsync(ExchangeRequest request)
+    {
+        if (!request.Passive && FaultOf(request.Type, request.Arguments) is { } fault)
+            throw AmqpException.Precondition(fault);
+        var name = NameOf(request.Name);
+        if (request.Passive)
+        {
+            _ = session.FindExchange(name, AclOperation.Describe) ?? throw session.NotFound(Kind, name);
+            return;
+        }
+
+        if (session.Topology.FindExchange(session.VirtualHost, name) is null)
+            await CreateAsync(name, request);
+        else
+            await session.ConfirmKnownAsync();
+        if (session.FindExchange(name, AclOperation.Describe) is not { } current)
+            return;
+        current.RequireSame("type", request.Type, current.Record.Type);
+        current.RequireSame("durable", request.Durable, current.Record.IsDurable);
+        current.RequireSame("auto_delete", request.AutoDelete, current.Record.IsAutoDelete);
+        current.RequireSame("internal", request.Internal, current.Record.IsInternal);
+        current.RequireSame(AmqpExchange.AlternateArgument, request.Arguments);
+        // As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.
+        if (
+            current.Alternate is { } other
+            && session.Topology.FindExchange(session.VirtualHost, other) is { } alternate
+            && !current.Owner.MayRoute(session.Node.Authorizer, current, alternate)
+            && new RouteOwner(session.Rights.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
+        )
+            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Rights.AsOwner });
+    }
+
+    public async Task DeleteAsync(string given, bool ifUnused)
+    {
+        var name = NameOf(given);
+        if (Declarations.IsReserved(name))
+            throw new AmqpException(
+                ReplyCode.AccessRefused,
+                $"deletion of system {Destination.Describe(Kind, name, session.VirtualHost)} not allowed"
+            );
+        if (session.FindExchange(name, AclOperation.Delete) is not { } exchange)
+            return;
+        (await session.ChangeAsync(new TopologyRemoval { Id = exchange.Id, IfUnused = ifUnused })).ThrowIfRefused();
+        session.Rights.Audit($"deleted {exchange}");
+    }
+
+    /// <summary>Binds or unbinds a queue or an exchange.</summary>
+    public async Task BindAsync(BindingRequest request)
+    {
+        var targetName = request.IsToQueue ? Declarations.Strip(request.Target) : NameOf(request.Target);
+        var source = session.FindExchange(NameOf(request.Source), AclOperation.Read);
+        Destination? target = request.IsToQueue
+            ? session.FindQueue(targetName, AclOperation.Write)
+            : session.FindExchange(targetName, AclOperation.Write);
+        if (source is null || target is null)
+        {
+            if (request.Unbinds)
+                return;
+            throw source is null
+                ? session.NotFound(Kind, request.Source)
+                : session.NotFound(request.IsToQueue ? "queue" : Kind, targetName);
+        }
+
+        var binding = new BindingRecord
+        {
+            Source = source.Id,
+            Target = target.Id,
+            Key = request.Key,
+            Arguments = request.Arguments.Bytes,
+            Owner = session.Rights.AsOwner,
+        };
+        var known = session.Topology.FindBinding(binding);
+        if (target is AmqpQueue queue && (known is not null || !request.Unbinds))
+            session.Unlocked(queue);
+        if (!request.Unbinds && FaultOf(source, request) is { } fault)
+            throw AmqpException.Precondition(fault);
+        // A binding changes its owner only when the old one has lost its rights. Otherwise anybody could tie it to their own fate.
+        if (request.Unbinds ? known is null : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true)
+        {
+            await session.ConfirmKnownAsync();
+            return;
+        }
+
+        binding.Id = known?.Record.Id ?? default;
+        (await session.ChangeAsync(request.Unbinds ? new TopologyRemoval { Id = binding.Id } : binding)).ThrowIfRefused();
+        session.Rights.Audit(request.Unbinds ? $"unbound {target} from {source}" : $"bound {target} to {source}");
+    }
+
+    private async Task CreateAsync(string name, ExchangeRequest request)
+    {
+        if (Declarations.IsReserved(name))
+            throw Declarations.Reserved(Kind, name);
+        session.FindExchange(name, AclOperation.Describe);
+        session.FindExchange(name, AclOperation.Create);
+        var described = Destination.Describe(Kind, name, session.VirtualHost);
+        if (request.Arguments.Find(AmqpExchange.AlternateArgument) is { } alternate)
+        {
+            session.FindExchange(name, AclOperation.Read);
+            session.FindExchange(
+                alternate.Text ?? throw AmqpException.Precondition($"invalid arg '{alternate.Name}' for {described}: it must be a string"),
+                AclOperation.Write
+            );
+        }
+
+        var record = new ExchangeRecord
+        {
+            VirtualHost = session.VirtualHost,
+            Name = name,
+            Resource = session.ResourceOf(name).Name,
+            Type = request.Type,
+            IsDurable = request.Durable,
+            IsAutoDelete = request.AutoDelete,
+            IsInternal = request.Internal,
+            Arguments = request.Arguments.Bytes,
+            Owner = session.Rights.AsOwner,
+        };
+        (request.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
+        session.Rights.Audit($"declared {described}");
+    }
+
+    /// <summary>The delay queue comes first, so no message finds the exchange without it. A former one may be in its way.</summary>
+    private async Task<ChangeResult> CreateDelayedAsync(ExchangeRecord exchange)
+    {
+        for (var mustHash = false; ; )
+        {
+            var result = await session.ChangeAsync(PlanDelayQueue(exchange.Name, mustHash));
+            if (result.Refusal == 0)
+                result = await session.ChangeAsync(exchange);
+            if (result.NameCollides && !mustHash)
+                mustHash = true;
+            else if (result.Refusal != (short)ReplyCode.NotFound)
+                return result;
+        }
+    }
+
+    private QueueRecord PlanDelayQueue(string exchange, bool mustHash)
+    {
+        var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
+        var described = Destination.Describe(Kind, exchange, session.VirtualHost);
+        session.Rights.Require(described, AclOperation.Create, delayed);
+        session.Rights.Require(described, AclOperation.Create, due);
+        session.Rights.Require(described, AclOperation.Read, Resource.Group(due.Name));
+        return new()
+        {
+            VirtualHost = session.VirtualHost,
+            Name = DelayedExchanges.QueueNameOf(exchange),
+            Resource = due.Name,
+            IsDurable = true,
+            Topic = due.Name,
+            OwnsTopic = true,
+            MetadataOffset = session.Node.Image.NextOffset,
+            Creator = $"{session.Connection.Caller}",
+            DelayedExchange = exchange,
+            DelayTopic = delayed.Name,
+        };
+    }
+
+    public static string? FaultOf(string type, FieldTable arguments) =>
+        IBindingIndex.For(type, arguments) switch
+        {
+            null when type == DelayedExchanges.Type =>
+                $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
+            null => $"invalid exchange type '{type}'; there are {string.Join(", ", Types)}",
+            HashIndex => HashIndex.FaultOf(arguments),
+            _ => null,
+        };
+
+    private static string? FaultOf(AmqpExchange source, BindingRequest bind) =>
+        IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments) switch
+        {
+            "headers" when !HeaderBindings.IsValid(bind.Arguments) => "x-match must be all, any, all-with-x or any-with-x",
+            HashIndex.Type when HashIndex.WeightOf(bind.Key) is null =>
+                "the key of the binding is its weight, and must be a positive number",
+            _ => null,
+        };
+
+    private static string NameOf(string given) =>
+        Declarations.Strip(given) is { Length: > 0 } name
+            ? name
+            : throw new AmqpException(ReplyCode.AccessRefused, "operation not permitted on the default exchange");
+}

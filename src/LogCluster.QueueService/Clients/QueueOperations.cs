@@ -1,0 +1,223 @@
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>Declares, purges and deletes the queues for one client, with RabbitMQ's checks in RabbitMQ's order.</summary>
+internal sealed class QueueOperations(ClientSession session)
+{
+    private const string Kind = "queue";
+
+    private AmqpContext Node => session.Node;
+
+    public async Task<(string Name, QueueCounts Counts)> DeclareAsync(QueueRequest request)
+    {
+        var name = Declarations.Strip(request.Name);
+        if (name.StartsWith(ReplyConsumer.PseudoQueue, StringComparison.Ordinal))
+        {
+            var exists = ReplyConsumer.TryParse(name) is { } address
+                ? await ReplyConsumer.SendAsync(address, default, session)
+                : name == ReplyConsumer.PseudoQueue;
+            return exists ? (name, new() { Consumers = 1 }) : throw session.NotFound(Kind, name);
+        }
+
+        if (!request.Passive && Declarations.IsReserved(name))
+            throw Declarations.Reserved(Kind, name);
+        if (!request.Passive && name.Length == 0)
+            name = $"amq.gen-{Node.NewId()}";
+        var counts = await session.Waits.RetryAsync(() => TryDeclareAsync(name, request), "the leader of a queue");
+        return (name, counts);
+    }
+
+    /// <summary>Returns the number of dropped messages.</summary>
+    public async Task<long> PurgeAsync(string name)
+    {
+        var queue = session.Readable(name);
+        var counts = await CountAsync(queue, purges: true);
+        session.Rights.Audit($"purged {queue}");
+        return counts.Messages;
+    }
+
+    /// <summary>Returns the number of messages that waited.</summary>
+    public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty)
+    {
+        var queue = session.Topology.FindQueue(session.VirtualHost, name);
+        var resource = queue is null ? session.ResourceOf(name) : Resource.Topic(queue.Record.Resource);
+        session.Rights.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, resource);
+        if (queue is null)
+            return 0;
+        if (session.Unlocked(queue).Record.OwnsTopic && !Node.Config.DeleteTopicEnable)
+            throw new AmqpException(ReplyCode.AccessRefused, $"{queue} is a topic, and delete.topic.enable is false");
+        // A queue without a leader can still be deleted.
+        var counts = ifEmpty || ifUnused ? await CountAsync(queue, purges: false) : await TryCountAsync(queue, purges: false) ?? new();
+        if (ifEmpty && counts.Messages > 0)
+            throw AmqpException.Precondition($"{queue} not empty");
+        if (ifUnused && counts.Consumers > 0)
+            throw AmqpException.Precondition($"{queue} in use");
+        await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
+        session.ExclusiveQueues.Remove(name);
+        session.Rights.Audit($"deleted {queue}");
+        return counts.Messages;
+    }
+
+    /// <summary>Null while the queue has no leader, or is on its way out.</summary>
+    private async Task<QueueCounts?> TryDeclareAsync(string name, QueueRequest request)
+    {
+        var isMissing = session.FindQueue(name, AclOperation.Describe) is null;
+        if (request.Passive && isMissing)
+            throw session.NotFound(Kind, name);
+        await (isMissing ? CreateAsync(name, request) : session.ConfirmKnownAsync());
+        if (session.Topology.FindQueue(session.VirtualHost, name) is not { } queue || queue.IsLost(Node.Image))
+            return null;
+        session.Unlocked(queue);
+        if (!request.Passive)
+            RequireSame(queue, request);
+        if (!request.Passive)
+            await AdoptDeadLettersAsync(queue);
+        return await TryCountAsync(queue, purges: false);
+    }
+
+    /// <summary>As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.</summary>
+    private async Task AdoptDeadLettersAsync(AmqpQueue queue)
+    {
+        var change = new QueueRecord
+        {
+            Id = queue.Id,
+            Arguments = queue.Record.Arguments,
+            Owner = session.Rights.AsOwner,
+        };
+        if (change.Owner != queue.Record.Owner && !MayDeadLetter(queue.Record) && MayDeadLetter(change))
+            await session.ChangeAsync(change);
+
+        bool MayDeadLetter(QueueRecord record) =>
+            new QueueOptions(record, policy: null) is not { DeadLetterExchange: not null } options
+            || new OnwardRoute(queue, options, session.Topology, Node).FindDenial() is null;
+    }
+
+    private void RequireDeadLettering(AmqpQueue queue)
+    {
+        if (queue.Options.DeadLetterExchange is not { } exchange)
+            return;
+        session.Rights.RequireReading(queue);
+        if (exchange.Length > 0)
+            session.FindExchange(exchange, AclOperation.Write);
+        else if (queue.Options.DeadLetterKey is { } key)
+            session.FindQueue(key, AclOperation.Write);
+    }
+
+    private static void RequireSame(AmqpQueue queue, QueueRequest request)
+    {
+        if (request.Exclusive == queue.Record.Connection.IsZero)
+            throw ClientSession.Locked(queue);
+        queue.RequireSame("durable", request.Durable && !request.Exclusive, queue.Record.IsDurable);
+        queue.RequireSame("auto_delete", request.AutoDelete, queue.Record.IsAutoDelete);
+        var arguments = new QueueArguments(request.Arguments);
+        queue.RequireSame("x-queue-type", arguments.Type, new QueueArguments(queue.Arguments).Type);
+        foreach (var argument in QueueArguments.Compared)
+            queue.RequireSame(argument, request.Arguments);
+        // An unchanged program may use a queue that somebody has declared over a topic for it.
+        if (arguments.Topic is not null)
+            queue.RequireSame("x-topic", request.Arguments);
+    }
+
+    private async Task CreateAsync(string name, QueueRequest request)
+    {
+        var described = Destination.Describe(Kind, name, session.VirtualHost);
+        var arguments = new QueueArguments(request.Arguments);
+        arguments.Check(described);
+        if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || Declarations.IsReserved(name)))
+            throw AmqpException.Precondition(
+                $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
+            );
+        if (request.Exclusive)
+            session.ExclusiveQueues.Add(name);
+        var result = await session.ChangeAsync(Plan(name, request, session.ResourceOf(name)));
+        if (result.NameCollides)
+            result = await session.ChangeAsync(Plan(name, request, session.ResourceOf(name, mustHash: true)));
+        result.ThrowIfRefused();
+        session.Rights.Audit($"declared {described}");
+    }
+
+    /// <summary>Decides where a new queue keeps its messages, and checks the rights for that.</summary>
+    private QueueRecord Plan(string name, QueueRequest request, Resource resource)
+    {
+        var image = Node.Image;
+        var existing = new QueueArguments(request.Arguments).Topic;
+        var isTemporary = request.Exclusive || (request.AutoDelete && !request.Durable);
+        session.DependsOnNode |= isTemporary;
+        var record = new QueueRecord
+        {
+            VirtualHost = session.VirtualHost,
+            Name = name,
+            Resource = resource.Name,
+            IsDurable = request.Durable && !request.Exclusive,
+            IsAutoDelete = request.AutoDelete,
+            Arguments = request.Arguments.Bytes,
+            Topic = existing ?? (isTemporary ? "" : resource.Name),
+            OwnsTopic = existing is null && !isTemporary,
+            Node = isTemporary ? Node.Self.Value : -1,
+            Incarnation = image.Brokers.GetValueOrDefault(Node.Self)?.IncarnationId ?? default,
+            Connection = request.Exclusive ? session.Id : default,
+            MetadataOffset = image.NextOffset,
+            Owner = session.Rights.AsOwner,
+            Creator = $"{session.Connection.Caller}",
+        };
+        var queue = new AmqpQueue(record);
+        session.Rights.Require(queue, AclOperation.Create, resource);
+        if (!queue.IsInMemory)
+            session.Rights.Require(queue, AclOperation.Read, Resource.Group(resource.Name));
+        RequireDeadLettering(queue);
+        if (existing is not null)
+            record.TopicId = FindExisting(queue, image).Id;
+        return record;
+    }
+
+    private TopicImage FindExisting(AmqpQueue queue, MetadataImage image)
+    {
+        var name = queue.Record.Topic;
+        if (!ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts))
+            throw new AmqpException(ReplyCode.AccessRefused, $"the topic '{name}' is internal, or of another virtual host");
+        session.Rights.RequireReading(queue);
+        var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);
+        var fault =
+            image.IsExchange(name) ? "is an exchange"
+            : QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
+            : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
+                ? "has several partitions, so no consumer can be the only active one"
+            : null;
+        return fault is null ? topic : throw AmqpException.Precondition($"invalid arg 'x-topic' for {queue}: the topic {fault}");
+    }
+
+    /// <summary>A queue that is deleted meanwhile counts as empty.</summary>
+    private Task<QueueCounts> CountAsync(AmqpQueue queue, bool purges) =>
+        session.Waits.RetryAsync(
+            async () => session.Topology.FindQueue(queue.Id) is null ? new() : await TryCountAsync(queue, purges),
+            "the leader of a queue"
+        );
+
+    private async Task<QueueCounts?> TryCountAsync(AmqpQueue queue, bool purges)
+    {
+        var parts = await Enumerable
+            .Range(0, queue.PartitionCount(Node.Image))
+            .Select(index =>
+                session.Gateway.Links.CallAsync<QueueCounts>(
+                    queue.LeaderOf(index, Node),
+                    new QueueInquiry
+                    {
+                        Queue = queue.Id,
+                        Partition = index,
+                        Purges = purges,
+                    }
+                )
+            )
+            .InOrderAsync();
+        return parts.Contains(null) ? null : new() { Messages = parts.Sum(part => part!.Messages), Consumers = parts[0]!.Consumers };
+    }
+}

@@ -1,0 +1,69 @@
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>The deliveries of a channel that its client has not acknowledged or rejected, by their tags.</summary>
+internal sealed class UnsettledDeliveries
+{
+    private readonly LinkedList<UnsettledDelivery> _inOrder = [];
+    private readonly Dictionary<ulong, LinkedListNode<UnsettledDelivery>> _byTag = [];
+
+    /// <summary>Without those of basic.get, which no prefetch counts.</summary>
+    public int PushedCount { get; private set; }
+
+    /// <summary>No delivery times out earlier, on the monotonic clock.</summary>
+    public long TimeoutCheckAtMs { get; private set; } = long.MaxValue;
+
+    public IEnumerable<UnsettledDelivery> All => _inOrder;
+
+    public IEnumerable<UnsettledDelivery> Of(Attachment attachment) => _inOrder.Where(delivery => delivery.Attachment == attachment);
+
+    public void Add(UnsettledDelivery delivery)
+    {
+        _byTag.Add(delivery.Tag, _inOrder.AddLast(delivery));
+        PushedCount += delivery.Consumer is null ? 0 : 1;
+        TimeoutCheckAtMs = Math.Min(TimeoutCheckAtMs, delivery.TimeoutAtMs);
+    }
+
+    /// <summary>Throws <see cref="AmqpException"/> once if the client has held a message beyond its consumer timeout.</summary>
+    public void CheckTimeouts(long monotonicMs)
+    {
+        if (monotonicMs < TimeoutCheckAtMs)
+            return;
+        TimeoutCheckAtMs = long.MaxValue;
+        var first = _inOrder.MinBy(delivery => delivery.TimeoutAtMs);
+        if (first?.TimeoutAtMs <= monotonicMs)
+            throw AmqpException.Precondition($"delivery acknowledgement timed out for a message of {first.Attachment.Queue}");
+        TimeoutCheckAtMs = first?.TimeoutAtMs ?? long.MaxValue;
+    }
+
+    public void Remove(UnsettledDelivery delivery)
+    {
+        _byTag.Remove(delivery.Tag, out var link);
+        _inOrder.Remove(link!);
+        PushedCount -= delivery.Consumer is null ? 0 : 1;
+    }
+
+    /// <summary>Finds the deliveries that a method names. With <paramref name="multiple"/>, tag 0 stands for all.</summary>
+    public List<UnsettledDelivery> Select(ulong tag, bool multiple)
+    {
+        var named = _byTag.GetValueOrDefault(tag)?.Value;
+        if (named is not { Pending: null } && !(multiple && tag == 0))
+            throw AmqpException.Precondition($"unknown delivery tag {tag}");
+        return multiple ? UpTo(named?.Tag ?? ulong.MaxValue) : [named!];
+    }
+
+    private List<UnsettledDelivery> UpTo(ulong tag) =>
+        [.. _inOrder.TakeWhile(delivery => delivery.Tag <= tag).Where(delivery => delivery.Pending is null)];
+}
+
+/// <param name="Consumer">Null for basic.get.</param>
+internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, ChannelConsumer? Consumer, long Offset, int LeaderEpoch)
+{
+    /// <summary>Its outcome, if the open transaction commits.</summary>
+    public Settlement? Pending { get; set; }
+
+    /// <summary>On the monotonic clock.</summary>
+    public long TimeoutAtMs { get; set; }
+}

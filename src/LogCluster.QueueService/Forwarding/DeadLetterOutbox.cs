@@ -1,0 +1,290 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Shipping;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
+
+namespace LogCluster.QueueService.Forwarding;
+
+/// <summary>
+/// The letters of a <see cref="DeadLetterRouter"/> for one partition of one queue, as the source of a <see cref="Shipper"/>. A queue in
+/// memory cannot recognise a repeated batch, so it gets its letters like any publish. A deleted queue counts as having taken them.
+/// <para>
+/// Each write of the state lists its first letters one by one. While its target is stuck, further ones go into a tail of runs, which costs
+/// little however long it grows.
+/// </para>
+/// <para>Invariant: the tail is empty while the list is.</para>
+/// </summary>
+internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLetterRouter router, ForwardServices services)
+    : IShipmentSource
+{
+    /// <summary>After so long without progress, the router no longer waits for it.</summary>
+    private const int StuckAfterMs = 1_000;
+
+    /// <summary>Longer than most fail-overs, which need no operator.</summary>
+    private const int ReportAfterMs = 15_000;
+
+    private static int LetterBatchBytes => Knob.Of(256 << 10);
+
+    /// <summary>Other queues wait while a batch is built.</summary>
+    private static int LettersPerBatch => Knob.Of(256);
+
+    private readonly LinkedList<DeclaredNotes.LetterRun> _tail = [];
+    private Shipper? _shipper;
+    private bool _isRunning;
+    private long _chargedBytes;
+    private ErrorCode _refusal;
+    private long _progressMs = services.Node.MonotonicMs;
+
+    /// <summary>The first letters.</summary>
+    public IReadOnlyList<long> Listed => state.Offsets;
+
+    public bool IsClosed => router.IsClosed;
+
+    public bool IsEmpty => state.Offsets.Count == 0;
+
+    public bool IsIdle => IsEmpty && !_isRunning;
+
+    public bool IsStuck => !IsEmpty && Node.MonotonicMs - _progressMs >= StuckAfterMs;
+
+    /// <summary>Why its letters wait, in the words of <see cref="WaitReasons"/>; null while they move.</summary>
+    public string? Obstacle => IsStuck && Fault is { } fault ? $"{WaitReasons.Target}{(Topic is "" ? Target?.Name : Topic)} {fault}" : null;
+
+    /// <summary>When it becomes stuck or an obstacle, on the monotonic clock.</summary>
+    public long NextCheckMs =>
+        IsEmpty || Node.MonotonicMs - _progressMs >= ReportAfterMs ? long.MaxValue : _progressMs + (IsStuck ? ReportAfterMs : StuckAfterMs);
+
+    public string Topic => Target?.FindWriteTopic(Node.Image)?.Name ?? "";
+
+    /// <summary>Rights and quotas have counted when the letters were routed.</summary>
+    public Sender? Owner => null;
+
+    public string? WaitReason { get; private set; }
+
+    private string? Fault =>
+        _refusal != ErrorCode.None ? $"refuses records with {_refusal}"
+        : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason ?? "does not respond, or has too few replicas in sync"
+        : null;
+
+    private AmqpContext Node => services.Node;
+
+    private AmqpQueue? Target => services.Topology.FindQueue(state.Queue);
+
+    /// <summary>Adds a letter to the list. False if it belongs in the tail.</summary>
+    public bool TryList(long offset)
+    {
+        if (_tail.Count > 0 || (IsStuck && state.Offsets.Count >= LettersPerBatch))
+            return false;
+        if (IsEmpty)
+            _progressMs = Node.MonotonicMs;
+        state.Offsets.Add(offset);
+        return true;
+    }
+
+    public void AddToTail(long offset, DeathReason reason)
+    {
+        var number = DeadRecords.StoredNumberOf(reason);
+        if (_tail.Last?.Value is { } last && last.First + last.Count == offset && last.Reason == number)
+            last.Count++;
+        else
+            _tail.AddLast(
+                new DeclaredNotes.LetterRun
+                {
+                    First = offset,
+                    Count = 1,
+                    Reason = number,
+                }
+            );
+    }
+
+    /// <summary>Begins to ship, unless it does or has nothing.</summary>
+    public void Start()
+    {
+        ListTail();
+        if (_isRunning || IsEmpty)
+            return;
+        _isRunning = true;
+        Node.Spawn(() =>
+        {
+            // A failure ends the leader, and the next one resumes the outbox.
+            router.Steps.Watch(ShipAllAsync());
+            return Task.CompletedTask;
+        });
+    }
+
+    /// <param name="listedElsewhere">The letters of its tail that another outbox lists.</param>
+    public void Describe(DeclaredNotes notes, IEnumerable<long> listedElsewhere)
+    {
+        notes.Outboxes.Add(
+            new()
+            {
+                Queue = state.Queue,
+                Partition = state.Partition,
+                Offsets = [.. state.Offsets, .. listedElsewhere],
+                SentCount = state.SentCount,
+                TopicId = state.TopicId,
+                ProducerId = state.ProducerId,
+                Sequence = state.Sequence,
+            }
+        );
+        if (_tail.Count > 0)
+            notes.Tails.Add(
+                new()
+                {
+                    Queue = state.Queue,
+                    Partition = state.Partition,
+                    ListedCount = state.Offsets.Count,
+                    Runs = [.. _tail],
+                }
+            );
+    }
+
+    public Task<bool> RunAndReplicateAsync(Action step) =>
+        router.Steps.RunAndReplicateAsync(() =>
+        {
+            step();
+            _isRunning = !IsEmpty;
+        });
+
+    public Shipment? Resume()
+    {
+        if (!Node.Rules.RepeatsDeadLetters)
+            RemoveFirst(state.SentCount);
+        if (state.SentCount == 0 || !Node.Rules.RepeatsDeadLettersIdempotently || Target is not { } target)
+            return null;
+        var messages = router.Compose(state.Offsets[..state.SentCount]).Select(one => one.Message).OfType<AmqpMessage>().ToList();
+        // If the log has lost one, the target would not recognise the rest.
+        return messages.Count == state.SentCount ? ShipmentOf(messages, target, state.TopicId) : null;
+    }
+
+    public Shipment? Plan(int recordsMax)
+    {
+        var target = Target;
+        var topic = target?.FindWriteTopic(Node.Image);
+        WaitReason =
+            target is null ? null
+            : topic is null ? "is not known to this node yet"
+            : Node.Budgets.Queues.FreeBytes <= 0 && router.BatchMemory.Bytes > 0 ? "gets nothing while memory is short"
+            : null;
+        return WaitReason is null && NextBatch(target, recordsMax) is [_, ..] messages ? ShipmentOf(messages, target!, topic!.Id) : null;
+    }
+
+    public void Store(Shipment? shipment)
+    {
+        var batch = shipment?.Batches.Single();
+        state.SentCount = batch?.Records.Count ?? 0;
+        state.TopicId = shipment?.TopicId ?? default;
+        state.ProducerId = batch?.ProducerId ?? 0;
+        state.Sequence = batch?.Sequence ?? 0;
+        Invariant.Check(state.SentCount <= state.Offsets.Count);
+        var bytes = 2L * (batch?.Records.Sum(record => record.SizeBytesMax) ?? 0);
+        router.BatchMemory.Set(router.BatchMemory.Bytes + bytes - _chargedBytes);
+        _chargedBytes = bytes;
+    }
+
+    public void OnError(OutgoingBatch batch, ErrorCode error)
+    {
+        if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
+            _refusal = error;
+    }
+
+    public void Complete(IReadOnlyList<OutgoingBatch> refused) => RemoveFirst(refused.Count == 0 ? state.SentCount : 0);
+
+    private async Task ShipAllAsync()
+    {
+        var shipping = Node.Queues.Services;
+        if (Target is { IsInMemory: true } target)
+            await WriteAllAsync(target);
+        else
+            await (_shipper ??= new(this, shipping.Producer, shipping.Rules.Shipping, Node.Time)).ShipAllAsync();
+    }
+
+    private async Task WriteAllAsync(AmqpQueue target)
+    {
+        List<AmqpMessage> batch = [];
+        while (await RunAndReplicateAsync(Step) && batch.Count > 0)
+        {
+            var written = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            for (var i = 0; i < batch.Count; i++)
+                services.Writers.Forward(batch[i], [target], onDone: i == batch.Count - 1 ? written.SetResult : () => { });
+            await written.Task;
+        }
+
+        void Step()
+        {
+            RemoveFirst(batch.Count);
+            batch = NextBatch(Target, int.MaxValue);
+        }
+    }
+
+    /// <summary>The first letters; none only if the outbox is then empty. It drops those that cannot go anywhere.</summary>
+    private List<AmqpMessage> NextBatch(AmqpQueue? target, int countMax)
+    {
+        while (target is null && !IsEmpty)
+            RemoveFirst(state.Offsets.Count);
+        List<AmqpMessage> batch = [];
+        var room = Math.Min(LetterBatchBytes, Node.Budgets.Queues.FreeBytes / 16);
+        while (batch.Count == 0 && !IsEmpty)
+        {
+            foreach (var (_, message) in router.Compose([.. state.Offsets]))
+            {
+                room -= message?.Bytes.Length ?? 0;
+                if (batch.Count > 0 && (room < 0 || message is null || batch.Count == Math.Min(countMax, LettersPerBatch)))
+                    break;
+                if (message is { } found)
+                    batch.Add(found);
+                else
+                    RemoveFirst(1);
+            }
+        }
+
+        return batch;
+    }
+
+    private void RemoveFirst(int count)
+    {
+        if (count > 0)
+            (_progressMs, _refusal) = (Node.MonotonicMs, ErrorCode.None);
+        state.Offsets[..count].ForEach(router.OnLeft);
+        state.Offsets.RemoveRange(0, count);
+        Store(null);
+        ListTail();
+    }
+
+    private void ListTail()
+    {
+        while (state.Offsets.Count < LettersPerBatch && _tail.First?.Value is { } run)
+        {
+            state.Offsets.Add(run.First);
+            router.OnListed(run.First, this);
+            (run.First, run.Count) = (run.First + 1, run.Count - 1);
+            if (run.Count == 0)
+                _tail.RemoveFirst();
+        }
+
+        Invariant.Check(!IsEmpty || _tail.Count == 0);
+    }
+
+    private Shipment ShipmentOf(List<AmqpMessage> messages, AmqpQueue target, Uuid topicId) =>
+        new(
+            topicId,
+            [
+                new(
+                    state.Partition,
+                    [
+                        .. messages.Zip(state.Offsets, (message, offset) =>
+                            MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset))
+                        ),
+                    ],
+                    state.ProducerId,
+                    state.Sequence
+                ),
+            ],
+            target.Record.MetadataOffset
+        );
+}

@@ -1,0 +1,384 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Shipping;
+using LogCluster.Node.Logging;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Records;
+using LogCluster.Rules;
+
+namespace LogCluster.QueueService.Forwarding;
+
+/// <summary>
+/// Moves the dead letters of a queue into other queues exactly once. The due messages of a delay queue take the same way.
+/// <code>
+/// 1. take      the next of the window's DeadRecords
+/// 2. route     once, into an outbox for each queue that it reaches. If only a missing right keeps it from one, it is set aside
+/// 3. ship      each outbox by itself. The outboxes are stored before anything is sent, so a successor repeats the same batches
+/// 4. complete  in the window, when it has left its last outbox
+/// </code>
+/// It routes only as fast as its targets take letters. But one that is stuck does not count, so it holds up no other. It keeps offsets, and
+/// small letters while the node has memory to spare. It reads any other message when it needs it.
+/// <para>
+/// It runs in the turns of the queue's leader, under the lock of the window, and outboxes get there by <see cref="Steps"/>. So each write
+/// has the window and the outboxes of one moment.
+/// </para>
+/// <para>Invariant: each letter either waits to be routed, is set aside, or is in as many outboxes as it counts.</para>
+/// </summary>
+internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueStore store, ForwardServices services, Action wake)
+{
+    private const int RetryPauseMs = 200;
+    private const int RightsCheckMs = 1_000;
+
+    /// <summary>A client waits no longer for the letters that it has caused.</summary>
+    private const int ArrivalMsMax = 2_000;
+
+    /// <summary>An outbox that ends gives up its producer id, which its topic must remember for a day.</summary>
+    private const int IdleOutboxesMax = 256;
+
+    /// <summary>It costs more to compose a small letter again than to keep it.</summary>
+    private const int KeptLetterBytesMax = 2 << 10;
+
+    private const int LetterBytes = 100;
+
+    private static int LettersPerTurn => Knob.Of(64);
+
+    private static int LetterTurnBytes => Knob.Of(512 << 10);
+
+    /// <summary>Each write of the state lists these entries.</summary>
+    private static int MovingEntriesMax => Knob.Of(2_048);
+
+    private readonly Dictionary<long, Letter> _letters = [];
+    private readonly Dictionary<(Uuid Queue, int Partition), DeadLetterOutbox> _outboxes = [];
+    private readonly List<Waiter> _waiters = [];
+    private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues);
+    private Queue<long> _unrouted = new();
+
+    /// <summary>The letters that lack a right. They are routed again when the ACLs or the topology have changed.</summary>
+    private Queue<long> _denied = new();
+    private (string Reason, object Acls, long Topology, long RetryAtMs) _denial;
+    private DeliveryWindow _window = null!;
+    private long _keptBytes;
+    private long _finishedCount;
+    private long _routeAtMs = long.MinValue;
+    private string? _waitReason;
+
+    public TurnSteps Steps { get; } = new(services.Node.Time, wake);
+
+    public bool IsClosed => Steps.IsClosed || store.IsClosed;
+
+    public bool IsEmpty => _letters.Count == 0;
+
+    /// <summary>The memory of the batches that are on their way.</summary>
+    public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues);
+
+    private AmqpContext Node => services.Node;
+
+    private OnwardRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
+
+    /// <summary>The entries of the outboxes that are not stuck.</summary>
+    private int MovingCount => _outboxes.Values.Sum(outbox => outbox.IsStuck ? 0 : outbox.Listed.Count);
+
+    /// <summary>Takes over the outboxes of the former leader, without the letters that a reset or a truncation has ended.</summary>
+    public void Attach(DeliveryWindow window)
+    {
+        _window = window;
+        var inherited = window.Dead.Inherited;
+        foreach (var stored in inherited.Outboxes)
+        {
+            var tail = inherited.Tails.Find(tail => (tail.Queue, tail.Partition) == (stored.Queue, stored.Partition));
+            var listed = stored.Offsets[..(tail?.ListedCount ?? stored.Offsets.Count)];
+            // The target would not recognise a batch that lacks one of its records.
+            stored.SentCount = listed.Take(stored.SentCount).All(IsDead) ? stored.SentCount : 0;
+            stored.Offsets = listed.FindAll(IsDead);
+            var outbox = _outboxes[(stored.Queue, stored.Partition)] = new(stored, this, services);
+            stored.Offsets.ForEach(offset => Inherit(offset).OutboxCount++);
+            foreach (var run in tail?.Runs ?? [])
+            {
+                foreach (var offset in Enumerable.Range(0, run.Count).Select(index => run.First + index).Where(IsDead))
+                    Enter(offset, Inherit(offset), outbox, mustWait: true);
+            }
+        }
+
+        window.Dead.AttachRouter(Describe);
+        Invariant.Check(_letters.Count == window.Dead.RoutedCount);
+
+        Letter Inherit(long offset) => _letters.GetValueOrDefault(offset) ?? (_letters[offset] = new(window.Find(offset)!.Reason, 0));
+    }
+
+    /// <summary>Routes some letters, and runs the steps of the outboxes. Returns when it has more to do, on the monotonic clock.</summary>
+    public long RunTurn()
+    {
+        TakeLetters();
+        var dueMs =
+            IsEmpty && Steps.IsEmpty ? long.MaxValue
+            // Without a lease a queue could seem deleted, or a binding be missing.
+            : services.Topology.HasLease ? Work()
+            : Node.MonotonicMs + RetryPauseMs;
+        _memory.Set(IsClosed ? 0 : _keptBytes + ((long)_letters.Count * LetterBytes));
+        return _waiters.Count == 0 ? dueMs : Math.Min(dueMs, CheckWaiters());
+    }
+
+    /// <summary>Runs an action in a turn, once the present letters have arrived or are stuck. It waits for a moment at most.</summary>
+    public void AfterArrival(Action action) => _waiters.Add(new(action, Node.MonotonicMs + ArrivalMsMax));
+
+    /// <summary>Runs the actions whose wait the last turn has ended. Call it outside the lock of the window.</summary>
+    public void NotifyWaiters()
+    {
+        if (_waiters.Count == 0)
+            return;
+        _waiters.FindAll(waiter => waiter.IsOver).ForEach(waiter => waiter.Action());
+        _waiters.RemoveAll(waiter => waiter.IsOver);
+    }
+
+    public void Close()
+    {
+        Steps.Close();
+        BatchMemory.Set(0);
+        _memory.Set(0);
+        _waiters.ForEach(waiter => waiter.IsOver = true);
+        NotifyWaiters();
+    }
+
+    /// <summary>Reads letters as their queues get them; see <see cref="IQueueStore.Read(IReadOnlyList{long})"/>.</summary>
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Compose(IReadOnlyList<long> offsets)
+    {
+        var keptCount = 0;
+        for (; keptCount < offsets.Count && _letters[offsets[keptCount]].Kept is { } kept; keptCount++)
+            yield return (offsets[keptCount], kept);
+
+        var route = Route;
+        foreach (var (offset, message) in store.Read([.. offsets.Skip(keptCount)]))
+            yield return (offset, message is { } found ? route.Compose(found, _letters[offset].Reason) : message);
+    }
+
+    /// <summary>The headers by which Kafka's tools know a dead letter (KIP-1191). Trace and redrive follow them.</summary>
+    public List<RecordHeader> OriginOf(long offset)
+    {
+        return queue.IsInMemory || _letters[offset].Reason == DeathReason.Due
+            ? []
+            :
+            [
+                Header("topic", queue.Record.Topic),
+                Header("partition", $"{partition}"),
+                Header("offset", $"{offset}"),
+                Header("group", queue.Record.Resource),
+                Header("message", $"{_letters[offset].Reason}"),
+            ];
+
+        static RecordHeader Header(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);
+    }
+
+    /// <summary>A letter has moved from the tail of an outbox into its list.</summary>
+    public void OnListed(long offset, DeadLetterOutbox outbox) => _letters[offset].Tails!.Remove(outbox);
+
+    /// <summary>A letter has left an outbox.</summary>
+    public void OnLeft(long offset)
+    {
+        var letter = _letters[offset];
+        Invariant.Check(letter.OutboxCount > 0);
+        if (--letter.OutboxCount == 0)
+            Finish(offset, hasDeadLetter: true);
+    }
+
+    private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
+
+    private void TakeLetters()
+    {
+        while (_unrouted.Count < LettersPerTurn && _window.Settings.HasRouter && _window.Dead.Take() is { } record)
+        {
+            var mayBeEarly = record.Reason == DeathReason.Due && Node.Rules.WaitsForDueTime;
+            var waitMs = mayBeEarly ? DelayedExchanges.RestMsOf(record.Facts.TimestampMs, Node.Runtime.WallClockMs) : 0;
+            _letters.Add(record.Offset, new(record.Reason, Node.MonotonicMs + waitMs));
+            _unrouted.Enqueue(record.Offset);
+        }
+    }
+
+    private long Work()
+    {
+        RetryDenied();
+        if (NextRouteMs() <= Node.MonotonicMs)
+            RouteSome();
+        if (Steps.RunAll())
+            _window.Dead.HasChanges = true;
+        var dueMs = _denied.Count > 0 ? Math.Max(_denial.RetryAtMs, Node.MonotonicMs + RightsCheckMs) : long.MaxValue;
+        foreach (var (key, outbox) in _outboxes)
+        {
+            outbox.Start();
+            dueMs = Math.Min(dueMs, outbox.NextCheckMs);
+            if (outbox.IsIdle && _outboxes.Count > IdleOutboxesMax)
+                _outboxes.Remove(key);
+        }
+
+        ReportObstacle();
+        TakeLetters();
+        return Math.Min(dueMs, NextRouteMs());
+    }
+
+    private long NextRouteMs() =>
+        _unrouted.TryPeek(out var first) && MovingCount < MovingEntriesMax
+            ? Math.Max(_routeAtMs, _letters[first].NotBeforeMs)
+            : long.MaxValue;
+
+    /// <summary>The letters keep their order. Many are tried less often, because each must be read again.</summary>
+    private void RetryDenied()
+    {
+        if (_denied.Count == 0 || Node.MonotonicMs < _denial.RetryAtMs)
+            return;
+        if (!ReferenceEquals(_denial.Acls, Node.Image.Acls) || _denial.Topology != services.Topology.Version)
+            (_unrouted, _denied) = (new(_denied.Concat(_unrouted)), new());
+    }
+
+    private void RouteSome()
+    {
+        const int DeniedPerRetryMs = 10;
+        var (route, monotonicMs, room) = (Route, Node.MonotonicMs, MovingEntriesMax - MovingCount);
+        var (acls, topologyVersion) = (Node.Image.Acls, services.Topology.Version);
+        var (readBytes, writtenBytes) = (0L, 0L);
+        var due = _unrouted.Take(LettersPerTurn).TakeWhile(offset => _letters[offset].NotBeforeMs <= monotonicMs);
+        foreach (var (offset, message) in Compose([.. due]))
+        {
+            var (targets, denial) = message is null ? ([], null) : route.Find(message.Value);
+            _unrouted.Dequeue();
+            if (denial is null)
+            {
+                Enter(offset, message, targets);
+            }
+            else
+            {
+                _denial = _denied.Count == 0 ? (denial, acls, topologyVersion, 0) : _denial;
+                _denial.RetryAtMs = monotonicMs + (_denied.Count / DeniedPerRetryMs);
+                _denied.Enqueue(offset);
+            }
+
+            room -= targets.Count;
+            readBytes += message?.Bytes.Length ?? 0;
+            writtenBytes += (long)targets.Count * (message?.Bytes.Length ?? 0);
+            if (readBytes >= LetterTurnBytes || room <= 0)
+                break;
+        }
+
+        _routeAtMs = monotonicMs + Node.Queues.Services.Producer.Owners.ChargeProduced(route.Payer, writtenBytes);
+        // The queue may have more messages to give up.
+        wake();
+    }
+
+    private void Enter(long offset, AmqpMessage? message, List<AmqpQueue> targets)
+    {
+        if (targets.Count == 0)
+        {
+            Finish(offset, hasDeadLetter: false);
+            return;
+        }
+
+        var letter = _letters[offset];
+        foreach (var target in targets)
+        {
+            var key = (Queue: target.Id, Partition: target.PartitionOf(message!.Value, Node.Image));
+            if (!_outboxes.TryGetValue(key, out var outbox))
+                _outboxes[key] = outbox = new(new() { Queue = key.Queue, Partition = key.Partition }, this, services);
+            Enter(offset, letter, outbox, mustWait: false);
+        }
+
+        Node.Metrics?.Forwarded.Add(1);
+        var budget = Node.Budgets.Queues;
+        if (letter.Tails is not null || message is not { Bytes.Length: <= KeptLetterBytesMax } small || budget.FreeBytes < budget.UsedBytes)
+            return;
+        letter.Kept = small;
+        _keptBytes += small.MemoryBytes;
+    }
+
+    private static void Enter(long offset, Letter letter, DeadLetterOutbox outbox, bool mustWait)
+    {
+        letter.OutboxCount++;
+        if (mustWait || !outbox.TryList(offset))
+        {
+            outbox.AddToTail(offset, letter.Reason);
+            (letter.Tails ??= []).Add(outbox);
+        }
+    }
+
+    private void Finish(long offset, bool hasDeadLetter)
+    {
+        _letters.Remove(offset, out var letter);
+        _keptBytes -= letter!.Kept?.MemoryBytes ?? 0;
+        _finishedCount++;
+        if (IsDead(offset))
+            _window.CompleteArchiving(offset, letter.Reason, hasDeadLetter);
+    }
+
+    /// <summary>Logs why letters wait, once for each reason, and has it stored, so that the cluster's health check names it.</summary>
+    private void ReportObstacle()
+    {
+        var reason =
+            _denied.Count > 0
+                ? $"{WaitReasons.DeadLettersDenied}: {_denial.Reason}"
+                : _outboxes.Values.Select(outbox => outbox.Obstacle).FirstOrDefault(obstacle => obstacle is not null);
+        if (reason == _waitReason)
+            return;
+        if (reason is not null)
+            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(queue.Record.Resource, reason);
+        (_waitReason, _window.Dead.WaitReason, _window.Dead.HasChanges) = (reason, reason is null ? null : Excerpt.Of(reason), true);
+    }
+
+    /// <summary>Letters that come later do not prolong a wait. Returns when the next one gives up.</summary>
+    private long CheckWaiters()
+    {
+        var untakenCount = _window.Settings.HasRouter ? _window.Dead.WaitingCount : 0;
+        var isAtRest = untakenCount == 0 && _unrouted.Count == 0 && MovingCount == 0;
+        foreach (var waiter in _waiters)
+        {
+            waiter.FinishedCount ??= _finishedCount + untakenCount + _letters.Count - _denied.Count;
+            waiter.IsOver = isAtRest || _finishedCount >= waiter.FinishedCount || Node.MonotonicMs >= waiter.EndMs;
+        }
+
+        return _waiters.Min(waiter => waiter.IsOver ? long.MaxValue : waiter.EndMs);
+    }
+
+    private void Describe(DeclaredNotes notes)
+    {
+        if (IsEmpty)
+            return;
+        var listed = _outboxes.Values.SelectMany(outbox => outbox.Listed).Distinct().ToList();
+        var alsoInTails = (from offset in listed from outbox in _letters[offset].Tails ?? [] select (outbox, offset)).ToLookup(
+            entry => entry.outbox,
+            entry => entry.offset
+        );
+        foreach (var outbox in _outboxes.Values.Where(outbox => !outbox.IsEmpty))
+            outbox.Describe(notes, alsoInTails[outbox]);
+        var rejected = _denied.Concat(_unrouted).Where(offset => _letters[offset].Reason == DeathReason.Rejected);
+        foreach (var offset in listed.Concat(rejected))
+            notes.Letters.Add(new() { Offset = offset, Reason = DeadRecords.StoredNumberOf(_letters[offset].Reason) });
+    }
+
+    /// <param name="notBeforeMs">It is not routed before this time, on the monotonic clock.</param>
+    private sealed class Letter(DeathReason reason, long notBeforeMs)
+    {
+        public DeathReason Reason => reason;
+
+        public long NotBeforeMs => notBeforeMs;
+
+        public int OutboxCount { get; set; }
+
+        /// <summary>The outboxes that have it in their tails; null if none ever had.</summary>
+        public List<DeadLetterOutbox>? Tails { get; set; }
+
+        public AmqpMessage? Kept { get; set; }
+    }
+
+    private sealed record Waiter(Action Action, long EndMs)
+    {
+        /// <summary>The wait ends when so many letters are finished.</summary>
+        public long? FinishedCount { get; set; }
+
+        public bool IsOver { get; set; }
+    }
+}
+
+/// <summary>The parts of a node through which letters leave.</summary>
+internal sealed record ForwardServices(AmqpContext Node, TopologyCopy Topology, WriterTable Writers);

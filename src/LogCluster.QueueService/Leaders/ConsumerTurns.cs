@@ -1,0 +1,93 @@
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// Decides which consumer of a queue gets the next message. They take turns, as in RabbitMQ: one without credit at its turn leaves the
+/// line, and joins its end when it has credit again. Those of a higher priority stand before all others. Not thread-safe.
+/// </summary>
+/// <param name="hasSingleActive">Only one consumer gets messages until it leaves: the oldest of the highest priority.</param>
+internal sealed class ConsumerTurns(bool hasSingleActive)
+{
+    private readonly List<QueueConsumer> _byAge = [];
+    private readonly LinkedList<QueueConsumer> _line = [];
+    private QueueConsumer? _active;
+
+    public int Count => _byAge.Count;
+
+    public bool HasLine => _line.Count > 0;
+
+    /// <summary>False if it or another consumer wants the queue alone.</summary>
+    public bool TryAdd(QueueConsumer consumer)
+    {
+        if (_byAge is [{ IsExclusive: true }] || (consumer.IsExclusive && (hasSingleActive || Count > 0)))
+            return false;
+        _byAge.Add(consumer);
+        _active ??= consumer;
+        Line(consumer);
+        return true;
+    }
+
+    public void Remove(QueueConsumer consumer)
+    {
+        _byAge.Remove(consumer);
+        consumer.Turn.List?.Remove(consumer.Turn);
+        if (!hasSingleActive || consumer != _active)
+            return;
+        _active = _byAge.MaxBy(other => other.Priority);
+        if (_active is not null)
+            Line(_active);
+    }
+
+    /// <summary>Puts a consumer into the line, unless it is there.</summary>
+    public void Line(QueueConsumer consumer)
+    {
+        if (consumer.Turn.List is not null || (hasSingleActive && consumer != _active))
+            return;
+        var before = _line.Last;
+        while (before?.Value.Priority < consumer.Priority)
+            before = before.Previous;
+        if (before is null)
+            _line.AddFirst(consumer.Turn);
+        else
+            _line.AddAfter(before, consumer.Turn);
+    }
+
+    /// <summary>A message has come to its turn, and no consumer has credit for it.</summary>
+    public void PassAll() => _line.Clear();
+
+    /// <summary>The credit of the line, up to these limits.</summary>
+    public (int Count, long Bytes) Demand(int countMax, long bytesMax)
+    {
+        (long Count, long Bytes) sum = default;
+        for (var turn = _line.First; turn is not null && sum.Count < countMax; turn = turn.Next)
+        {
+            if (turn.Value is { HasCredit: true } one)
+                sum = (sum.Count + one.Limit.Count - one.Sent.Count, sum.Bytes + one.Limit.Bytes - one.Sent.Bytes);
+        }
+
+        return ((int)Math.Min(sum.Count, countMax), Math.Min(sum.Bytes, bytesMax));
+    }
+
+    /// <summary>Corrects a charge, because a message had another size than was expected, or could not be sent.</summary>
+    public void Correct(QueueConsumer consumer, int count, long bytes)
+    {
+        consumer.Sent = (consumer.Sent.Count + count, consumer.Sent.Bytes + bytes);
+        if (consumer.HasCredit)
+            Line(consumer);
+    }
+
+    /// <summary>Charges a message to the consumer whose turn it is; null if none has credit.</summary>
+    public QueueConsumer? Next(int messageBytes)
+    {
+        while (_line.First is { Value: var consumer } turn)
+        {
+            _line.Remove(turn);
+            if (!consumer.HasCredit)
+                continue;
+            Line(consumer);
+            consumer.Sent = (consumer.Sent.Count + 1, consumer.Sent.Bytes + messageBytes);
+            return consumer;
+        }
+
+        return null;
+    }
+}

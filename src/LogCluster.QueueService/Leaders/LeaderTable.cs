@@ -1,0 +1,220 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// The queues that this node leads. A message for one starts its leader, and so does <see cref="StartAll"/>. Thread-safe.
+/// </summary>
+internal sealed class LeaderTable(
+    TopologyCopy topology,
+    QueueProvisioner provisioner,
+    WriterTable writers,
+    NodeLinks links,
+    AmqpContext node
+)
+{
+    private const int FailurePauseMs = 100;
+    private const int WatchIntervalMs = 1_000;
+    private const int HandoverMsMax = 2_000;
+
+    private static readonly TimeSpan DescriptionTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<Uuid, Dictionary<int, QueueLeader>> _byQueue = [];
+    private long _endedCount;
+
+    /// <summary>Rises whenever a leader ends, or cannot start.</summary>
+    public long EndedCount => Volatile.Read(ref _endedCount);
+
+    public List<QueueLeader> All
+    {
+        get
+        {
+            lock (_lock)
+                return [.. _byQueue.Values.SelectMany(leaders => leaders.Values)];
+        }
+    }
+
+    public void Post(Uuid queue, int partition, Incoming message)
+    {
+        // No change of the metadata would announce the death of a node that is fenced already.
+        var isTaken = node.IsLive(message.From) && Open(queue, partition)?.TryPost(message) == true;
+        if (!isTaken)
+            QueueLeader.Refuse(message, links);
+    }
+
+    /// <summary>Starts the leaders that are missing, because a queue expires and is trimmed without any client.</summary>
+    public void StartAll()
+    {
+        foreach (var queue in topology.Queues)
+        {
+            for (var partition = queue.PartitionCount(node.Image) - 1; partition >= 0; partition--)
+                Open(queue.Id, partition);
+        }
+    }
+
+    /// <summary>Samples the rates and looks for steps of the clock on behalf of all leaders, so that they can sleep.</summary>
+    public async Task WatchAsync()
+    {
+        var wallClock = new WallClockWatch(node.Time);
+        for (var round = 0L; !node.IsStopped; round++)
+        {
+            await node.PauseAsync(WatchIntervalMs);
+            if (wallClock.TakeStep())
+                All.ForEach(leader => leader.Wake());
+            if (round % (QueueMeter.SampleIntervalMs / WatchIntervalMs) == 0)
+                All.ForEach(leader => leader.Meter.Sample(node.MonotonicMs));
+        }
+    }
+
+    /// <summary>The figures of these queues, from those leaders on this node that respond in time.</summary>
+    public async Task<List<SurveyResult.LeaderFacts>> DescribeAsync(List<Uuid> queues)
+    {
+        var leaders =
+            from queue in queues.Select(topology.FindQueue).OfType<AmqpQueue>()
+            from partition in Enumerable.Range(0, queue.PartitionCount(node.Image))
+            select Open(queue.Id, partition);
+        var results = await AskAsync<SurveyResult.LeaderFacts?>(
+            leaders,
+            (leader, result) => leader.TryDescribe(result),
+            DescriptionTimeout
+        );
+        return [.. results.OfType<SurveyResult.LeaderFacts>()];
+    }
+
+    /// <summary>Has all leaders store how far they have delivered, because the node stops. It waits for a moment at most.</summary>
+    public Task DrainAsync() => AskAsync<bool>(All, (leader, result) => leader.TryDrain(result), DrainTimeout);
+
+    public void Stop(Uuid queue)
+    {
+        lock (_lock)
+        {
+            foreach (var leader in _byQueue.GetValueOrDefault(queue, []).Values)
+                leader.Stop();
+        }
+    }
+
+    private QueueLeader? Open(Uuid id, int partition)
+    {
+        lock (_lock)
+        {
+            var leaders = _byQueue.GetValueOrDefault(id);
+            if (leaders?.GetValueOrDefault(partition) is { } running)
+                return running;
+            if (node.IsStopped || topology.FindQueue(id) is not { } queue || queue.LeaderOf(partition, node) != node.Self)
+                return null;
+            if (StoreOf(queue, partition) is not { } store)
+            {
+                _endedCount++;
+                return null;
+            }
+
+            var leader = new QueueLeader(queue, partition, store, links, new(node, topology, writers));
+            _byQueue[id] = leaders ??= [];
+            leaders.Add(partition, leader);
+            node.Spawn(() => RunAsync(queue, partition, store, leader));
+            return leader;
+        }
+    }
+
+    /// <summary>A leader that does not respond in time has the default as its result.</summary>
+    private async Task<List<T?>> AskAsync<T>(
+        IEnumerable<QueueLeader?> leaders,
+        Func<QueueLeader, TaskCompletionSource<T?>, bool> ask,
+        TimeSpan timeout
+    )
+    {
+        var results = new List<TaskCompletionSource<T?>>();
+        foreach (var leader in leaders.OfType<QueueLeader>())
+        {
+            var result = new TaskCompletionSource<T?>(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (ask(leader, result))
+                results.Add(result);
+        }
+
+        using var deadline = node.Time.CreateTimer(
+            _ => results.ForEach(result => result.TrySetResult(default)),
+            null,
+            timeout,
+            Timeout.InfiniteTimeSpan
+        );
+        return await results.Select(result => result.Task).InOrderAsync();
+    }
+
+    /// <summary>The next leader may not know yet that it is one. Without the marks it only flags a few messages too many.</summary>
+    private async Task HandOverAsync(AmqpQueue queue, int partition, MarksHandover marks)
+    {
+        var handover = new QueueHandover
+        {
+            Queue = queue.Id,
+            Partition = partition,
+            StateEpoch = marks.StateEpoch,
+            FirstSerial = marks.FirstSerial,
+            LastSerial = marks.LastSerial,
+            Marks = marks.Marks,
+        };
+        var endMs = node.MonotonicMs + HandoverMsMax;
+        for (var pauseMs = 5; node.MonotonicMs < endMs && !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
+        {
+            if (
+                topology.FindQueue(queue.Id) is null
+                || await links.CallAsync<QueueCounts>(queue.LeaderOf(partition, node), handover) is not null
+            )
+                return;
+            await node.PauseAsync(pauseMs);
+        }
+    }
+
+    private IQueueStore? StoreOf(AmqpQueue queue, int partition)
+    {
+        if (queue.IsInMemory)
+            return new MemoryStore(queue, topology, node);
+        // The loops of a share partition stay on the context that starts them, which must not be the strand of a connection.
+        var caller = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(node.Loop);
+        try
+        {
+            var share = node.Queues.Partitions.Open(new(queue.Record.Resource, new(queue.Record.TopicId, partition)));
+            return share is null ? null : new TopicStore(queue, share, node);
+        }
+        finally
+        {
+            SynchronizationContext.SetSynchronizationContext(caller);
+        }
+    }
+
+    private async Task RunAsync(AmqpQueue queue, int partition, IQueueStore store, QueueLeader leader)
+    {
+        try
+        {
+            if (await leader.RunAsync())
+                return;
+            // The partition may be new, or a loss of power may have taken its state.
+            if (store is TopicStore { LacksState: true } && topology.FindQueue(queue.Id) is not null)
+                await provisioner.TryChangeGroupAsync(queue, GroupStep.Create);
+            await node.PauseAsync(FailurePauseMs);
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _byQueue[queue.Id].Remove(partition);
+                if (_byQueue[queue.Id].Count == 0)
+                    _byQueue.Remove(queue.Id);
+                _endedCount++;
+            }
+
+            if (leader.Handover is { } marks)
+                node.Spawn(() => HandOverAsync(queue, partition, marks));
+        }
+    }
+}

@@ -1,0 +1,374 @@
+using LogCluster.Core;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// The channels that are attached to one partition of a queue, with their consumers and credit. It turns their updates into commands for
+/// the <see cref="DeliveryWindow"/>, which alone knows who holds a message, and turns deliveries into reports. Not thread-safe.
+/// <para>
+/// All that it knows of a channel is soft state. When messages between them may have been lost, the channel begins a new epoch. It lists
+/// its consumers, the messages that its client holds, and the settlements that are not stored yet. Any other message that was sent to it
+/// was lost on the way, and goes back.
+/// </para>
+/// <para>Invariant: only an attached channel holds messages.</para>
+/// </summary>
+internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpContext node)
+{
+    /// <summary>A channel keeps its messages for so long after its link broke.</summary>
+    private const int GracePeriodMs = 10_000;
+
+    private const int RereadAfterMs = 1_000;
+
+    private static int DeliveriesPerTurn => Knob.Of(1_024);
+
+    private static int DeliveryTurnBytes => Knob.Of(512 << 10);
+
+    /// <summary>Keeps encoded reports off the heap of large objects.</summary>
+    private static int ReportBytes => Knob.Of(48 << 10);
+
+    private readonly ConsumerTurns _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
+    private readonly Dictionary<Uuid, AttachedChannel> _channels = [];
+    private readonly Dictionary<AttachedChannel, long> _graceEndsMs = [];
+    private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
+
+    /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
+    private readonly List<Delivery> _unread = [];
+    private long _rereadAtMs = long.MinValue;
+
+    public int ConsumerCount => _turns.Count;
+
+    /// <summary>At the last dispatch a consumer had credit for a message, but the delivery mark was not stored yet.</summary>
+    public bool WaitsForMark { get; private set; }
+
+    public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
+
+    /// <summary>The channels whose settlements are not being stored yet.</summary>
+    public HashSet<AttachedChannel> Unstored { get; } = [];
+
+    /// <summary>False if the update is out of date.</summary>
+    public bool TryUpdate(NodeId from, QueueUpdate update)
+    {
+        var channel = _channels.GetValueOrDefault(update.Attachment);
+        if (update.State is { } state && update.Epoch > (channel?.Epoch ?? 0))
+        {
+            _channels[update.Attachment] = channel ??= new(update.Attachment, from);
+            BeginEpoch(channel, update, state);
+        }
+        else if (update.Epoch != channel?.Epoch)
+        {
+            ReportTo(new(update.Attachment, from) { Epoch = update.Epoch }).IsLost = true;
+            return false;
+        }
+
+        if (update.State is not null)
+            _graceEndsMs.Remove(channel);
+        if (update.Settled.Count > 0)
+        {
+            var verdicts = update.Settled.Where(one => channel.IsNew(one) && store.IsSame(one.Offset, one.LeaderEpoch));
+            Settle(channel, verdicts.Select(one => (one.Offset, (Settlement)one.Outcome)));
+            Unstored.Add(channel);
+        }
+
+        // After a break, an earlier update may be missing.
+        if (!_graceEndsMs.ContainsKey(channel))
+            channel.Serial = update.Serial;
+        foreach (var credit in update.Credits)
+        {
+            if (!channel.Consumers.TryGetValue(credit.Consumer, out var consumer))
+                continue;
+            consumer.Limit = (credit.CountMax, credit.BytesMax);
+            if (consumer.HasCredit)
+                _turns.Line(consumer);
+        }
+
+        if (update.IsLast)
+            Drop(channel);
+        return true;
+    }
+
+    /// <summary>Delivers some messages. False if another call would do nothing.</summary>
+    public bool Dispatch()
+    {
+        var hasMore = store.Drive(Choose);
+        var hasChosen = _unread.Count > 0;
+        ReadAndReport();
+        return hasMore || hasChosen;
+    }
+
+    /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
+    public GetOutcome TryGet(QueueUpdate request)
+    {
+        if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
+            return GetOutcome.Answered;
+        var outcome = store.Drive(window => ChooseOne(window, channel));
+        if (outcome != GetOutcome.Answered)
+            return outcome;
+        var hasChosen = _unread.Count > 0;
+        // The count must be in the report that has the message.
+        channel.Open = default;
+        var report = ReportTo(channel);
+        ReadAndReport();
+        if (hasChosen && report.Deliveries.Count == 0 && node.MonotonicMs >= _rereadAtMs)
+            return GetOutcome.MustReadOn;
+        report.ReadyCount = store.Drive(window => window.ReadyCount);
+        return GetOutcome.Answered;
+    }
+
+    public SurveyResult.LeaderFacts Describe(int partition)
+    {
+        var facts = Meter.Describe(node.MonotonicMs);
+        facts.Queue = queue.Id;
+        facts.Partition = partition;
+        (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.HeldCount));
+        facts.Consumers = ConsumerCount;
+        Invariant.Check(facts.Unacknowledged == _channels.Values.Sum(channel => channel.Unacknowledged.Count));
+        return facts;
+    }
+
+    public void OnStored(AttachedChannel channel, long serial) => ReportTo(channel).StoredSerial = serial;
+
+    /// <inheritdoc cref="ILinkReceiver.OnBreak"/>
+    public void OnBreak(NodeId peer, bool isGone)
+    {
+        foreach (var channel in _channels.Values.Where(channel => channel.Node == peer).ToList())
+        {
+            if (isGone)
+                Drop(channel);
+            else
+                _graceEndsMs.TryAdd(channel, node.MonotonicMs + GracePeriodMs);
+        }
+    }
+
+    /// <summary>Drops the channels that have not come back after a break.</summary>
+    public void EndGracePeriods()
+    {
+        if (_graceEndsMs.Count == 0)
+            return;
+        foreach (var (channel, _) in _graceEndsMs.Where(grace => grace.Value <= node.MonotonicMs).ToList())
+            Drop(channel);
+    }
+
+    /// <summary>When it has work without any other cause, on the monotonic clock.</summary>
+    public long NextDueMs() =>
+        Math.Min(
+            _rereadAtMs > node.MonotonicMs ? _rereadAtMs : long.MaxValue,
+            _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue
+        );
+
+    /// <summary>Notifies all channels that this leader ends.</summary>
+    public void Close()
+    {
+        foreach (var channel in _channels.Values)
+        {
+            channel.Open = default;
+            ReportTo(channel).IsLost = true;
+        }
+    }
+
+    public void SendReports(NodeLinks links)
+    {
+        foreach (var (channel, report) in _reports)
+        {
+            channel.Open = default;
+            links.Send(channel.Node, report);
+        }
+
+        _reports.Clear();
+    }
+
+    private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
+    {
+        channel.Epoch = update.Epoch;
+        channel.Open = default;
+        var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
+        var lost = channel.Unacknowledged.Except(held.Concat(update.Settled.Where(channel.IsNew).Select(one => one.Offset))).ToList();
+        Settle(channel, lost.Select(offset => (offset, Settlement.Unseen)));
+        _ = store.Drive(window =>
+        {
+            held.ForEach(offset => window.Consumers.Claim(offset, channel));
+            return true;
+        });
+
+        foreach (var id in channel.Consumers.Keys.Except(state.Consumers.Select(listed => listed.Id)).ToList())
+        {
+            channel.Consumers.Remove(id, out var gone);
+            _turns.Remove(gone!);
+        }
+
+        // Even an empty report confirms the epoch.
+        var report = ReportTo(channel);
+        foreach (var listed in state.Consumers)
+        {
+            if (channel.Consumers.TryGetValue(listed.Id, out var consumer))
+            {
+                consumer.Limit = consumer.Sent = default;
+                continue;
+            }
+
+            consumer = new(listed.Id, channel, listed.IsExclusive, listed.Priority);
+            if (_turns.TryAdd(consumer))
+                channel.Consumers.Add(listed.Id, consumer);
+            else
+                report.Refused.Add(listed.Id);
+        }
+    }
+
+    private void Settle(AttachedChannel channel, IEnumerable<(long Offset, Settlement Outcome)> verdicts) =>
+        Meter.Add(QueueEvent.Ack, store.Drive(window => window.Consumers.Settle(channel, verdicts)));
+
+    private void Drop(AttachedChannel channel)
+    {
+        _channels.Remove(channel.Id);
+        _graceEndsMs.Remove(channel);
+        foreach (var consumer in channel.Consumers.Values)
+            _turns.Remove(consumer);
+        var outcome = node.Rules.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
+        Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
+        Invariant.Check(channel.Unacknowledged.Count == 0);
+        ReportTo(channel).IsLost = true;
+    }
+
+    /// <summary>Gives the next messages to the consumers whose turn it is. True if the log has more for them.</summary>
+    private bool Choose(DeliveryWindow window)
+    {
+        WaitsForMark = false;
+        window.Consumers.Exist = ConsumerCount > 0;
+        var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
+        var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
+        if (count == 0 && _turns.HasLine && MayDeliver(window) && window.ReadyCount > 0)
+            _turns.PassAll();
+        // One read serves ascending offsets, and takes whole batches.
+        var (last, batchBytes) = ((OpenRecord?)null, 0L);
+        while (_unread.Count < count && bytes > 0 && window.NextAvailable() is { } record)
+        {
+            batchBytes += record.Batch == last?.Batch ? 0 : record.Batch.SizeBytes;
+            if (last is not null && (record.Offset < last.Offset || (record.Batch != last.Batch && batchBytes > DeliveryTurnBytes)))
+                break;
+            WaitsForMark = !window.Consumers.TryReserve(record);
+            if (WaitsForMark || _turns.Next(record.Facts.SizeBytes) is not { } consumer)
+                break;
+            Deliver(window, record, consumer.Channel, consumer);
+            (last, bytes) = (record, bytes - record.Facts.SizeBytes);
+        }
+
+        if (_unread.Count == 0 && !WaitsForMark && !hasMore)
+            window.Consumers.IsWaiting = count > 0;
+        return hasMore && !WaitsForMark;
+    }
+
+    private GetOutcome ChooseOne(DeliveryWindow window, AttachedChannel channel)
+    {
+        if (!MayDeliver(window))
+            return GetOutcome.Answered;
+        var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
+        if (window.NextAvailable() is not { } record)
+            return hasMore ? GetOutcome.MustReadOn : GetOutcome.Answered;
+        if (!window.Consumers.TryReserve(record))
+            return GetOutcome.WaitsForMark;
+        Deliver(window, record, channel, consumer: null);
+        return GetOutcome.Answered;
+    }
+
+    private bool MayDeliver(DeliveryWindow window) => !window.Settings.IsHeld && node.MonotonicMs >= _rereadAtMs;
+
+    private void Deliver(DeliveryWindow window, OpenRecord record, AttachedChannel channel, QueueConsumer? consumer)
+    {
+        var shownCount = window.Settings.CountsRequeues ? record.DeliveryCount : 0;
+        _unread.Add(new(record, channel, consumer, window.Consumers.IsRedelivery(record), shownCount));
+        window.Consumers.Deliver(record, channel);
+    }
+
+    /// <summary>
+    /// Reads the chosen messages outside the window's lock. Those that it cannot read end or go back, and so does their credit.
+    /// </summary>
+    private void ReadAndReport()
+    {
+        if (_unread.Count == 0)
+            return;
+        var messages = store.Read(_unread.ConvertAll(delivery => delivery.Record));
+        if (messages.Count == 0)
+            _rereadAtMs = node.MonotonicMs + RereadAfterMs;
+        for (var i = 0; i < _unread.Count; i++)
+        {
+            var (record, channel, consumer, _, shownCount) = _unread[i];
+            var message = i < messages.Count && messages[i] is { } found ? WithCount(found, shownCount) : (AmqpMessage?)null;
+            if (message is null)
+                Settle(channel, [(record.Offset, i < messages.Count ? Settlement.Missing : Settlement.Unseen)]);
+            else
+                Report(_unread[i], message.Value);
+            if (consumer is not null)
+                _turns.Correct(consumer, message is null ? -1 : 0, (message?.Bytes.Length ?? 0) - record.Facts.SizeBytes);
+        }
+
+        _unread.Clear();
+    }
+
+    private void Report(in Delivery delivery, AmqpMessage message)
+    {
+        var channel = delivery.Channel;
+        Meter.Add(QueueEvent.DeliverGet, 1);
+        Meter.Add(QueueEvent.Redeliver, delivery.IsRedelivered ? 1 : 0);
+        var report = ReportTo(channel);
+        report.Deliveries.Add(
+            new()
+            {
+                Consumer = delivery.Consumer?.Id ?? 0,
+                Offset = delivery.Record.Offset,
+                IsRedelivered = delivery.IsRedelivered,
+                Content = message.Bytes,
+            }
+        );
+        var bytes = channel.Open.Bytes + message.Bytes.Length;
+        channel.Open = bytes < ReportBytes ? (report, bytes) : default;
+    }
+
+    private QueueReport ReportTo(AttachedChannel channel)
+    {
+        if (channel.Open.Report is { } open)
+            return open;
+        var report = new QueueReport
+        {
+            Attachment = channel.Id,
+            Epoch = channel.Epoch,
+            LeaderEpoch = store.LeaderEpoch,
+        };
+        channel.Open = (report, 0);
+        _reports.Add((channel, report));
+        return report;
+    }
+
+    private static AmqpMessage WithCount(AmqpMessage message, int count) =>
+        count > 0 && message.Properties.WithHeader(Field.Of("x-delivery-count", count)) is { FitIntoFrame: true } counted
+            ? message.With(counted)
+            : message;
+
+    /// <param name="Consumer">Null for basic.get.</param>
+    /// <param name="ShownCount">The earlier deliveries, if the queue counts them.</param>
+    private readonly record struct Delivery(
+        OpenRecord Record,
+        AttachedChannel Channel,
+        QueueConsumer? Consumer,
+        bool IsRedelivered,
+        int ShownCount
+    );
+}
+
+/// <summary>The result of an attempt to respond to basic.get.</summary>
+internal enum GetOutcome
+{
+    Answered,
+
+    /// <summary>It has found only dead or lost messages so far.</summary>
+    MustReadOn,
+
+    /// <summary>The store wakes the leader when the delivery mark is stored.</summary>
+    WaitsForMark,
+}

@@ -1,0 +1,491 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Forwarding;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// The loop of one partition of a queue, on the node that leads it or has it in memory. It sleeps until something happens. The leader of
+/// partition 0 also deletes a queue that is auto-delete or has expired. Any thread may post.
+/// <code>
+/// 1. commands   updates of channels, questions, and the results of writes
+/// 2. dispatch   consumers get all that they have credit for
+/// 3. limits     the window gives up the messages that have expired or are too many
+/// 4. answers    to basic.get and to inquiries, which so see the effects of the steps before
+/// 5. route      dead letters go on, and the changes are stored when that is due
+/// </code>
+/// </summary>
+internal sealed class QueueLeader
+{
+    /// <summary>After a fail-over, channels have so long to say which messages they hold, before those go to others.</summary>
+    private const int TakeoverMs = 500;
+
+    /// <summary>Acknowledgements gather for so long, and share one write. Their channels keep them until then.</summary>
+    private const int StoreDelayMs = 50;
+
+    /// <summary>With priorities a write lists all open messages. So many of them add a millisecond to that delay.</summary>
+    private const int ListedPerMs = 100;
+
+    /// <summary>An auto-delete queue outlasts the node of its last consumer by so long, because that consumer may reconnect.</summary>
+    private const int ReconnectMs = 10_000;
+
+    private const int DeletionRetryMs = 1_000;
+
+    /// <summary>Inquiries wait so long for deliveries that wait for their mark.</summary>
+    private const int MarkPatienceMs = 1_000;
+
+    /// <summary>Expiry is by the wall clock, which may step.</summary>
+    private const int ExpirySleepMsMax = 30_000;
+
+    private readonly AmqpQueue _queue;
+    private readonly int _partition;
+    private readonly IQueueStore _store;
+    private readonly TopologyCopy _topology;
+    private readonly NodeLinks _links;
+    private readonly AmqpContext _node;
+    private readonly DeadLetterRouter _router;
+    private readonly QueueConsumers _consumers;
+    private readonly Alarm _alarm;
+    private readonly Mailbox<Command> _inbox = new();
+
+    /// <summary>The requests for basic.get, counts and room that have no response yet.</summary>
+    private readonly List<Incoming> _questions = [];
+    private volatile bool _isStopped;
+    private bool _isStoring;
+
+    /// <summary>A channel closes, and must not do so before its dead letters have arrived.</summary>
+    private bool _isUrgent;
+    private bool _hadConsumers;
+    private long? _expiresMs;
+    private long _storeAtMs = long.MaxValue;
+    private long _storedStepCount;
+    private long _answerAtMs = long.MaxValue;
+    private long _autoDeleteAtMs = long.MaxValue;
+    private long _deletionRetryAtMs = long.MinValue;
+    private long _usedMs;
+    private long _reportedDropCount;
+
+    public QueueLeader(AmqpQueue queue, int partition, IQueueStore store, NodeLinks links, ForwardServices services)
+    {
+        (_queue, _partition, _store, _links) = (queue, partition, store, links);
+        (_node, _topology, _) = services;
+        _router = new(queue, partition, store, services, Wake);
+        _consumers = new(queue, store, _node);
+        _alarm = new(_node.Time, Wake);
+    }
+
+    public QueueMeter Meter => _consumers.Meter;
+
+    /// <summary>For the next leader, once this one has ended; null if there is nothing to hand over.</summary>
+    public MarksHandover? Handover { get; private set; }
+
+    private bool IsOpen => !_isStopped && !_store.IsClosed;
+
+    private long DeleteAtMs =>
+        _partition > 0 || _consumers.ConsumerCount > 0 || !_router.IsEmpty
+            ? long.MaxValue
+            : Math.Max(_deletionRetryAtMs, Math.Min(_autoDeleteAtMs, _usedMs + _expiresMs ?? long.MaxValue));
+
+    /// <summary>Has the sender of a message that no leader takes try again.</summary>
+    public static void Refuse(Incoming message, NodeLinks links)
+    {
+        if (message.Body is QueueUpdate update)
+            links.Send(
+                message.From,
+                new QueueReport
+                {
+                    Attachment = update.Attachment,
+                    Epoch = update.Epoch,
+                    IsLost = true,
+                }
+            );
+        else
+            links.Respond(message, message.Body is QueueAppend ? new QueueCounts { Messages = -1 } : null);
+    }
+
+    public bool TryPost(Incoming message) => _inbox.TryPost(new Command.Receive(message));
+
+    public void OnBreak(NodeId peer, bool isGone) => _inbox.TryPost(new Command.Break(peer, isGone));
+
+    public void OnOptionsChanged() => _inbox.TryPost(new Command.FollowOptions());
+
+    /// <summary>A leader that ends first, or cannot open its store, gives no result.</summary>
+    public bool TryDescribe(TaskCompletionSource<SurveyResult.LeaderFacts?> result) => _inbox.TryPost(new Command.Describe(result));
+
+    /// <summary>The node stops. The leader delivers nothing new, and completes the task when it has stored how far it has come.</summary>
+    public bool TryDrain(TaskCompletionSource<bool> isStored) => _inbox.TryPost(new Command.Drain(isStored));
+
+    public void Wake() => _inbox.TryPost(Command.Wake);
+
+    public void Stop()
+    {
+        _isStopped = true;
+        Wake();
+    }
+
+    /// <summary>Runs until it is stopped or its store closes. False if the store could not be opened.</summary>
+    public async Task<bool> RunAsync()
+    {
+        try
+        {
+            if (!await _store.OpenAsync(Wake))
+                return false;
+            _usedMs = _node.MonotonicMs;
+            FollowOptions();
+            var hasConsumers = _store.Drive(window =>
+            {
+                _router.Attach(window);
+                return !window.Settings.ForwardsAll;
+            });
+            if (_store.HadLeader && hasConsumers)
+                await TakeOverAsync();
+            for (Wake(); await _inbox.WaitAsync() && IsOpen; )
+                await TurnAsync();
+            return true;
+        }
+        catch (IOException)
+        {
+            // The partition deals with its own disk.
+            return false;
+        }
+        finally
+        {
+            Close();
+        }
+    }
+
+    private void Close()
+    {
+        _inbox.Close();
+        _alarm.Stop();
+        // No write may describe the router after it has closed.
+        Handover = _store.Close();
+        _router.Close();
+        _consumers.Close();
+        _consumers.SendReports(_links);
+        _questions.ForEach(question => Refuse(question, _links));
+        foreach (var command in TakeAll())
+        {
+            if (command is Command.Receive(var message))
+                Refuse(message, _links);
+            (command as Command.Describe)?.Result.TrySetResult(null);
+            (command as Command.Drain)?.IsStored.TrySetResult(false);
+        }
+    }
+
+    private void FollowOptions()
+    {
+        var expiresMs = (_topology.OptionsOf(_queue.Id) ?? _queue.Options).ExpiresMs;
+        if (expiresMs != _expiresMs)
+            (_expiresMs, _usedMs) = (expiresMs, _node.MonotonicMs);
+    }
+
+    private IEnumerable<Command> TakeAll()
+    {
+        for (var left = _inbox.Count; left > 0 && _inbox.TryTake(out var command); left--)
+            yield return command;
+    }
+
+    /// <summary>
+    /// Applies the states of all channels before anything is delivered. It then goes through all commands in their order, so that each
+    /// break has its effect. Nothing was delivered in between, so a state may be applied twice.
+    /// </summary>
+    private async Task TakeOverAsync()
+    {
+        await _node.PauseAsync(TakeoverMs);
+        var commands = TakeAll().ToList();
+        var states =
+            from received in commands.OfType<Command.Receive>()
+            let update = received.Message.Body as QueueUpdate
+            where update?.State is not null
+            orderby update.State!.Consumers.Select(consumer => consumer.Status).DefaultIfEmpty().Min()
+            select (received.Message.From, update);
+        foreach (var (from, update) in states)
+            _consumers.TryUpdate(from, update);
+        foreach (var command in commands)
+            await HandleAsync(command);
+    }
+
+    private async ValueTask TurnAsync()
+    {
+        for (var left = _inbox.Count; left > 0 && _inbox.TryTake(out var command); left--)
+            await HandleAsync(command);
+        _consumers.EndGracePeriods();
+        await DispatchAsync();
+        await EnforceLimitsAsync();
+        await FollowConsumersAsync(graceMs: ReconnectMs);
+        await AnswerAsync();
+        var dueMs = _store.Drive(EndTurn);
+        _router.NotifyWaiters();
+        StoreWhenDue();
+        dueMs = Math.Min(Math.Min(dueMs, _consumers.NextDueMs()), Math.Min(_store.Maintain(), DeleteAtMs));
+        dueMs = _answerAtMs > _node.MonotonicMs && _questions.Count > 0 ? Math.Min(dueMs, _answerAtMs) : dueMs;
+        _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
+        _consumers.SendReports(_links);
+        // A busy queue must not keep the thread from all others.
+        if (_inbox.Count > 0)
+            await Task.Yield();
+    }
+
+    private async ValueTask HandleAsync(Command command)
+    {
+        switch (command)
+        {
+            case Command.Receive(var message) when !IsOpen:
+                Refuse(message, _links);
+                break;
+            case Command.Receive(var message):
+                await ReceiveAsync(message);
+                break;
+            case Command.Break(var peer, var isGone):
+                _consumers.OnBreak(peer, isGone);
+                await FollowConsumersAsync(graceMs: ReconnectMs);
+                break;
+            case Command.FollowOptions:
+                FollowOptions();
+                break;
+            case Command.Describe(var result):
+                result.TrySetResult(IsOpen ? _consumers.Describe(_partition) : null);
+                break;
+            case Command.Drain(var isStored):
+                Drain(isStored);
+                break;
+            case Command.Stored stored:
+                OnStored(stored);
+                break;
+        }
+    }
+
+    private async ValueTask ReceiveAsync(Incoming message)
+    {
+        switch (message.Body)
+        {
+            case QueueUpdate update:
+                await UpdateAsync(message, update);
+                break;
+            case QueueInquiry or QueueRoom:
+                _questions.Add(message);
+                break;
+            case QueueAppend append:
+                _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
+                break;
+            case QueueHandover former:
+                _store.TakeOver(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
+                _links.Respond(message, new QueueCounts());
+                break;
+        }
+    }
+
+    private async ValueTask UpdateAsync(Incoming message, QueueUpdate update)
+    {
+        if (!_consumers.TryUpdate(message.From, update))
+            return;
+        if (update.IsUrgent && _consumers.Unstored.Count > 0)
+            (_storeAtMs, _isUrgent) = (_node.MonotonicMs, true);
+        if (update.State is { } state)
+            await FollowConsumersAsync(graceMs: state.IsForced ? ReconnectMs : 0);
+        if (update.WantsOne)
+            _questions.Add(message);
+    }
+
+    private void Drain(TaskCompletionSource<bool> isStored)
+    {
+        _ = _store.Drive(window =>
+        {
+            window.Consumers.Stop();
+            return true;
+        });
+        var storing = _store.StoreAsync();
+        _node.Spawn(async () => isStored.TrySetResult(await storing));
+    }
+
+    private async ValueTask DispatchAsync()
+    {
+        for (var round = 0; IsOpen && _consumers.Dispatch(); round++)
+        {
+            _consumers.SendReports(_links);
+            if (round > 0)
+                await Task.Yield();
+        }
+    }
+
+    /// <summary>A million messages that expire at once take many turns, between which channels and other queues go on.</summary>
+    private async ValueTask EnforceLimitsAsync()
+    {
+        const int RoundsMax = 16;
+        for (var round = 0; round < RoundsMax; round++)
+        {
+            if (!IsOpen || !_store.Drive(EnforceLimits))
+                return;
+            await Task.Yield();
+            await DispatchAsync();
+        }
+
+        Wake();
+    }
+
+    /// <summary>Shows the window its first messages and its length, so that it can give some up. True if there may be more.</summary>
+    private bool EnforceLimits(DeliveryWindow window)
+    {
+        var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
+        // A message that a consumer has credit for takes no room.
+        var hasDropped = !_consumers.WaitsForMark && window.DropSurplus();
+        return hasMore || hasDropped;
+    }
+
+    private async ValueTask AnswerAsync()
+    {
+        _answerAtMs = _consumers.WaitsForMark ? Math.Min(_answerAtMs, _node.MonotonicMs + MarkPatienceMs) : long.MaxValue;
+        if (_questions.Count == 0 || (_consumers.WaitsForMark && _node.MonotonicMs < _answerAtMs))
+            return;
+        var (keptCount, hasChangedHead) = (0, false);
+        for (var i = 0; i < _questions.Count; i++)
+        {
+            var question = _questions[i];
+            if (!IsOpen || !await TryAnswerAsync(question))
+                _questions[keptCount++] = question;
+            else
+                hasChangedHead |= question.Body is QueueUpdate or QueueInquiry { Purges: true };
+        }
+
+        _questions.RemoveRange(keptCount, _questions.Count - keptCount);
+        if (hasChangedHead)
+            Wake();
+    }
+
+    private async ValueTask<bool> TryAnswerAsync(Incoming question)
+    {
+        if (question.Body is not (QueueInquiry { Purges: true } or QueueRoom))
+            _usedMs = _node.MonotonicMs;
+        switch (question.Body)
+        {
+            case QueueInquiry inquiry:
+                var counts = new QueueCounts { Messages = _store.Drive(window => window.ReadyCount), Consumers = _consumers.ConsumerCount };
+                var isDone = !inquiry.Purges || await PurgeAsync();
+                // A client that has seen messages leave this queue finds their dead letters, and may delete it.
+                _router.AfterArrival(() => _links.Respond(question, isDone ? counts : null));
+                return true;
+            case QueueUpdate get:
+                var outcome = _consumers.TryGet(get);
+                for (; outcome == GetOutcome.MustReadOn && IsOpen; outcome = _consumers.TryGet(get))
+                    await Task.Yield();
+                return outcome == GetOutcome.Answered;
+            default:
+                var room = _store.Drive(window => window.Room);
+                _links.Respond(question, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
+                return true;
+        }
+    }
+
+    private Task<bool> PurgeAsync() =>
+        _store.Drive(window =>
+        {
+            // The messages that channels have claimed must be in the window, or they would end with the backlog.
+            while (window.HasEarlyRecords && _store.Fill(window, new(window.AvailableCount + 1, IsForHolder: true))) { }
+            window.Purge();
+            return _store.StoreAsync();
+        });
+
+    /// <summary>Routes dead letters, and notes what must be stored. Returns when the window or the router has more to do.</summary>
+    private long EndTurn(DeliveryWindow window)
+    {
+        var (monotonicMs, dueMs) = (_node.MonotonicMs, _router.RunTurn());
+        if (window.Dead.DroppedCount > _reportedDropCount)
+            _node.Metrics?.Dropped.Add(window.Dead.DroppedCount - _reportedDropCount);
+        _reportedDropCount = window.Dead.DroppedCount;
+        if (_router.Steps.RunCount > _storedStepCount)
+            _storeAtMs = monotonicMs;
+        if (window.HasChanges || _consumers.Unstored.Count > 0)
+        {
+            var listedCount = window.Settings.Scan.PriorityMax > 0 && !_queue.IsInMemory ? window.OpenCount : 0;
+            _storeAtMs = Math.Min(_storeAtMs, monotonicMs + StoreDelayMs + (listedCount / ListedPerMs));
+        }
+
+        return window.NextExpiryMs is not long.MaxValue and var expiryMs
+            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.WallClockMs, ExpirySleepMsMax))
+            : dueMs;
+    }
+
+    /// <summary>Notices that the last consumer has left, and deletes the queue when that is due. Reports wait for the deletion.</summary>
+    private async ValueTask FollowConsumersAsync(int graceMs)
+    {
+        if (_hadConsumers && _consumers.ConsumerCount == 0)
+        {
+            _usedMs = _node.MonotonicMs;
+            _autoDeleteAtMs = _queue.Record.IsAutoDelete ? _usedMs + graceMs : long.MaxValue;
+        }
+
+        _hadConsumers = _consumers.ConsumerCount > 0;
+        // A deletion without a result may still happen, so no consumer may join until it has one.
+        while (IsOpen && DeleteAtMs <= _node.MonotonicMs && _store.Drive(window => window.Dead.WaitingCount == 0))
+        {
+            if (await _topology.TryChangeAsync(new TopologyRemoval { Id = _queue.Id, IsFromLeader = true }) is null)
+                await _node.PauseAsync(DeletionRetryMs / 10);
+            else
+                _deletionRetryAtMs = _node.MonotonicMs + DeletionRetryMs;
+        }
+
+        if (DeleteAtMs <= _node.MonotonicMs)
+            _deletionRetryAtMs = _node.MonotonicMs + (DeletionRetryMs / 10);
+    }
+
+    private void StoreWhenDue()
+    {
+        if (_isStoring || _storeAtMs > _node.MonotonicMs)
+            return;
+        var serials = _consumers.Unstored.Select(channel => (channel, channel.Serial)).ToList();
+        var stored = new Command.Stored(serials, _router.Steps.RunCount, _isUrgent, IsStored: false);
+        _consumers.Unstored.Clear();
+        (_storeAtMs, _storedStepCount, _isStoring, _isUrgent) = (long.MaxValue, stored.StepCount, true, false);
+        var storing = _store.StoreAsync();
+        _node.Spawn(async () => _inbox.TryPost(stored with { IsStored = await storing }));
+    }
+
+    private void OnStored(Command.Stored write)
+    {
+        Invariant.Check(_isStoring);
+        _isStoring = false;
+        if (!write.IsStored)
+        {
+            _consumers.Unstored.UnionWith(write.Serials.Select(one => one.Channel));
+            (_storeAtMs, _isUrgent) = (_node.MonotonicMs, _isUrgent || write.IsUrgent);
+            return;
+        }
+
+        _router.Steps.OnReplicated(write.StepCount);
+        if (write.IsUrgent)
+            _router.AfterArrival(Confirm);
+        else
+            Confirm();
+
+        void Confirm() => write.Serials.ForEach(one => _consumers.OnStored(one.Channel, one.Serial));
+    }
+
+    /// <summary>A request of another thread to the loop.</summary>
+    private record Command
+    {
+        /// <summary>Only asks for a turn.</summary>
+        public static readonly Command Wake = new();
+
+        public sealed record Receive(Incoming Message) : Command;
+
+        public sealed record Break(NodeId Peer, bool IsGone) : Command;
+
+        public sealed record FollowOptions : Command;
+
+        public sealed record Describe(TaskCompletionSource<SurveyResult.LeaderFacts?> Result) : Command;
+
+        public sealed record Drain(TaskCompletionSource<bool> IsStored) : Command;
+
+        /// <summary>A write has ended. It had the settlements of these updates, and so many steps of the router.</summary>
+        public sealed record Stored(List<(AttachedChannel Channel, long Serial)> Serials, long StepCount, bool IsUrgent, bool IsStored)
+            : Command;
+    }
+}

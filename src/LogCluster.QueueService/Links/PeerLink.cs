@@ -1,0 +1,184 @@
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Links;
+
+/// <summary>
+/// The two streams of frames between this node and another. One frame at a time is under way, in a tagged field of a request between
+/// brokers, and takes all messages that have gathered. The sender repeats a frame for a while, and the receiver drops a repeated one.
+/// After that the sender drops all that waits and begins a new stream, from which the receiver learns of the break. A node of
+/// Kafka would log an error for each frame, so it gets none: its stream breaks at once. Thread-safe.
+/// </summary>
+internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router, AmqpContext node)
+{
+    private const int RetryMsMax = 2_000;
+    private const int RetryPauseMs = 100;
+
+    private static int LinkFrameBytes => Knob.Of(1 << 20);
+
+    private readonly Lock _sending = new();
+    private readonly Lock _receiving = new();
+
+    /// <summary>Credit, and the budgets of those who wait for a response, limit its size.</summary>
+    private readonly Queue<LinkFrame.Entry> _waiting = new();
+
+    private readonly long _ownEpoch = node.Image.Brokers.GetValueOrDefault(node.Self)?.Epoch ?? 0;
+    private BrokerImage? _registration = node.Image.Brokers.GetValueOrDefault(peer);
+    private int _generation;
+    private long _sequence;
+    private bool _isRunning;
+
+    /// <summary>The stream of the peer, with the sequence of its next frame; null until it has sent one.</summary>
+    private ((long BrokerEpoch, int Generation) Stream, long Sequence)? _expected;
+
+    /// <summary>The newest registration of the peer at which it was found to run Kafka, and the same for LogCluster; -1 for none.</summary>
+    private long _kafkaEpoch = -1;
+    private long _logClusterEpoch = -1;
+
+    /// <summary>False until a message for the peer has made this node ask.</summary>
+    public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
+
+    private long? PeerEpoch => node.Image.Brokers.GetValueOrDefault(peer)?.Epoch;
+
+    /// <summary>A peer that has sent something may wait for a lost message, so even an empty frame must tell it of the break.</summary>
+    private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
+
+    public void Send(LinkFrame.Entry entry)
+    {
+        lock (_sending)
+            _waiting.Enqueue(entry);
+        Start();
+    }
+
+    public bool Receive(LinkFrame frame)
+    {
+        lock (_receiving)
+        {
+            var stream = (frame.BrokerEpoch, frame.Generation);
+            var order = _expected is { } known ? stream.CompareTo(known.Stream) : 1;
+            var sequence = order == 0 ? _expected!.Value.Sequence : 0;
+            if (order < 0 || frame.Sequence != sequence)
+                return order == 0 && frame.Sequence < sequence;
+            if (order > 0 && (_expected is not null || frame.Generation > 0))
+                links.OnBreak(peer, isGone: false);
+            _expected = (stream, sequence + 1);
+            foreach (var entry in frame.Entries)
+                links.Deliver(peer, entry.CallId, MessageKinds.Decode(entry.Kind, entry.Body.Span));
+            return true;
+        }
+    }
+
+    /// <summary>Called by the metadata loader.</summary>
+    public void FollowMetadata()
+    {
+        var former = _registration;
+        _registration = node.Image.Brokers.GetValueOrDefault(peer);
+        if (former is { IsFenced: false } && (_registration is not { IsFenced: false } || _registration.Epoch != former.Epoch))
+            Break(isGone: true);
+        Start();
+    }
+
+    private void Start()
+    {
+        lock (_sending)
+        {
+            if (_isRunning || (_waiting.Count == 0 && !OwesNotice))
+                return;
+            _isRunning = true;
+        }
+
+        node.Spawn(RunAsync);
+    }
+
+    private async Task RunAsync()
+    {
+        while (NextFrame() is { } frame)
+        {
+            var hasArrived = await TrySendAsync(frame);
+            if (hasArrived || frame.Generation != Volatile.Read(ref _generation))
+                continue;
+            Break(isGone: false);
+            await node.PauseAsync(RetryPauseMs);
+        }
+    }
+
+    private LinkFrame? NextFrame()
+    {
+        lock (_sending)
+        {
+            _isRunning = (_waiting.Count > 0 || OwesNotice) && !node.IsStopped;
+            if (!_isRunning)
+                return null;
+            var frame = new LinkFrame
+            {
+                Sender = node.Self.Value,
+                BrokerEpoch = _ownEpoch,
+                Generation = _generation,
+                Sequence = _sequence++,
+            };
+            for (var bytes = 0; bytes < LinkFrameBytes && _waiting.Count > 0; bytes += frame.Entries[^1].Body.Length)
+                frame.Entries.Add(_waiting.Dequeue());
+            return frame;
+        }
+    }
+
+    private async Task<bool> TrySendAsync(LinkFrame frame)
+    {
+        using var bytes = new WireWriter();
+        VersionPrefix.Write(bytes, frame, version: 0);
+        var request = new ReadShareGroupStateSummaryRequest { AmqpFrame = bytes.WrittenMemory };
+        var deadlineMs = node.MonotonicMs + RetryMsMax;
+        while (node.MonotonicMs < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
+        {
+            try
+            {
+                if (!await RunsLogClusterAsync())
+                    return false;
+                using var response = await router.SendAsync(peer, request, version: 1);
+                return response.Body.TookAmqpFrame;
+            }
+            catch (IOException)
+            {
+                await node.PauseAsync(RetryPauseMs);
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Asks the peer once for each of its registrations. Throws <see cref="IOException"/> if it does not say.</summary>
+    private async ValueTask<bool> RunsLogClusterAsync()
+    {
+        var epoch = PeerEpoch ?? throw new IOException($"Broker {peer} is not registered.");
+        if (epoch == _logClusterEpoch || epoch == _kafkaEpoch)
+            return epoch == _logClusterEpoch;
+        using var response = await router.SendAsync(peer, NodeSoftware.NewRequest(), NodeSoftware.RequestVersion);
+        var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not say which program it runs.");
+        if (!program.IsKafka)
+        {
+            _logClusterEpoch = epoch;
+            return true;
+        }
+
+        Volatile.Write(ref _kafkaEpoch, epoch);
+        node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer);
+        return false;
+    }
+
+    private void Break(bool isGone)
+    {
+        lock (_sending)
+        {
+            _waiting.Clear();
+            _generation++;
+            _sequence = 0;
+            // Under the lock, or the peer could react to the new stream before this node has reacted to the break.
+            links.OnBreak(peer, isGone);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+using System.Buffers.Binary;
+using System.Text;
+using LogCluster.Core.Wire;
+
+namespace LogCluster.QueueService.Messages;
+
+/// <summary>Typed values by name, with RabbitMQ's type codes. It stays encoded, so it comes back exactly as it was sent.</summary>
+/// <param name="Bytes">The entries, without the size before them.</param>
+internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
+{
+    /// <summary>Limits the recursion in tables and arrays.</summary>
+    private const int DepthMax = 64;
+
+    public IEnumerable<Field> Fields => Bytes.IsEmpty ? [] : Field.AllIn(Bytes, haveNames: true);
+
+    /// <summary>Equal for tables with the same values, in whichever order.</summary>
+    public string Identity =>
+        string.Join(
+            ',',
+            Fields.Select(one => $"{one.Name.Length}:{one.Name}{one.Identity.Length}:{one.Identity}").Order(StringComparer.Ordinal)
+        );
+
+    /// <summary>Throws <see cref="AmqpException"/> unless the bytes are a table.</summary>
+    public static FieldTable Checked(ReadOnlyMemory<byte> bytes)
+    {
+        Check(bytes, haveNames: true, DepthMax);
+        return new(bytes);
+    }
+
+    public static FieldTable Of(params IEnumerable<Field> fields)
+    {
+        using var writer = new WireWriter();
+        foreach (var field in fields)
+            field.WriteTo(writer);
+        return new(writer.WrittenSpan.ToArray());
+    }
+
+    /// <param name="name">In ASCII.</param>
+    public Field? Find(string name)
+    {
+        for (var reader = new FieldReader(Bytes); !reader.IsAtEnd; )
+        {
+            var field = Field.Read(ref reader, hasName: true);
+            if (Ascii.Equals(field.NameUtf8.Span, name))
+                return field;
+        }
+
+        return null;
+    }
+
+    private static void Check(ReadOnlyMemory<byte> bytes, bool haveNames, int depthLeft)
+    {
+        if (depthLeft == 0)
+            throw new AmqpException(ReplyCode.SyntaxError, $"a table has more than {DepthMax} levels");
+        for (var reader = new FieldReader(bytes); !reader.IsAtEnd; )
+        {
+            if (Field.Read(ref reader, haveNames) is { Type: 'F' or 'A' } nested)
+                Check(nested.Value, haveNames: nested.Type == 'F', depthLeft - 1);
+        }
+    }
+}
+
+/// <summary>An entry of a table, or without a name one of an array. Each typed property is null for a value of another type.</summary>
+/// <param name="Value">Without the size that some types have.</param>
+internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, ReadOnlyMemory<byte> Value)
+{
+    public string Name => Encoding.UTF8.GetString(NameUtf8.Span);
+
+    public bool IsVoid => Type == 'V';
+
+    public bool IsTextOrBytes => Type is 'S' or 'x';
+
+    public string? Text => Type == 'S' ? Encoding.UTF8.GetString(Value.Span) : null;
+
+    public bool? Flag => Type == 't' ? Value.Span[0] != 0 : null;
+
+    public FieldTable? Table => Type == 'F' ? new(Value) : null;
+
+    public IEnumerable<Field>? Items => Type == 'A' ? AllIn(Value, haveNames: false) : null;
+
+    public long? Integer =>
+        Type switch
+        {
+            'b' => (sbyte)Value.Span[0],
+            'B' => Value.Span[0],
+            's' => BinaryPrimitives.ReadInt16BigEndian(Value.Span),
+            'u' => BinaryPrimitives.ReadUInt16BigEndian(Value.Span),
+            'I' => BinaryPrimitives.ReadInt32BigEndian(Value.Span),
+            'i' => BinaryPrimitives.ReadUInt32BigEndian(Value.Span),
+            'l' or 'L' => BinaryPrimitives.ReadInt64BigEndian(Value.Span),
+            _ => null,
+        };
+
+    /// <summary>Equal for equal values, also for integers of different widths.</summary>
+    public string Identity =>
+        Integer is { } number ? $"l{number}" : $"{(IsTextOrBytes ? 'S' : Type)}{Encoding.Latin1.GetString(Value.Span)}";
+
+    public static Field Of(string name, string text) => new(Encoding.UTF8.GetBytes(name), 'S', Encoding.UTF8.GetBytes(text));
+
+    public static Field Of(string name, bool flag) => new(Encoding.UTF8.GetBytes(name), 't', new[] { Convert.ToByte(flag) });
+
+    public static Field Of(string name, FieldTable table) => new(Encoding.UTF8.GetBytes(name), 'F', table.Bytes);
+
+    /// <param name="type">One with eight bytes: a long integer or a timestamp.</param>
+    public static Field Of(string name, long number, char type = 'l')
+    {
+        var bytes = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
+        return new(Encoding.UTF8.GetBytes(name), type, bytes);
+    }
+
+    /// <summary>An array. The names of its items do not count.</summary>
+    public static Field Of(string name, IEnumerable<Field> items)
+    {
+        using var writer = new WireWriter();
+        foreach (var item in items)
+            item.WriteValue(writer);
+        return new(Encoding.UTF8.GetBytes(name), 'A', writer.WrittenSpan.ToArray());
+    }
+
+    public static Field Read(ref FieldReader reader, bool hasName)
+    {
+        var name = hasName ? reader.ShortBytes() : default;
+        var type = (char)reader.Octet();
+        return new(name, type, FixedBytesOf(type) is { } size ? reader.Take(size) : reader.LongBytes());
+    }
+
+    public static IEnumerable<Field> AllIn(ReadOnlyMemory<byte> bytes, bool haveNames)
+    {
+        while (!bytes.IsEmpty)
+        {
+            var reader = new FieldReader(bytes);
+            var field = Read(ref reader, haveNames);
+            bytes = reader.Rest;
+            yield return field;
+        }
+    }
+
+    public void WriteTo(WireWriter writer)
+    {
+        writer.WriteRaw([checked((byte)NameUtf8.Length), .. NameUtf8.Span]);
+        WriteValue(writer);
+    }
+
+    private void WriteValue(WireWriter writer)
+    {
+        writer.WriteRaw([(byte)Type]);
+        if (FixedBytesOf(Type) is null)
+            writer.WriteInt32(Value.Length);
+        writer.WriteRaw(Value.Span);
+    }
+
+    /// <summary>The value, for the text of an error.</summary>
+    public override string ToString() => Text ?? (Flag is { } flag ? (flag ? "true" : "false") : Integer?.ToString() ?? $"of type {Type}");
+
+    private static int? FixedBytesOf(char type) =>
+        type switch
+        {
+            'V' => 0,
+            't' or 'b' or 'B' => 1,
+            's' or 'u' => 2,
+            'I' or 'i' or 'f' => 4,
+            'D' => 5,
+            'l' or 'L' or 'd' or 'T' => 8,
+            'S' or 'x' or 'A' or 'F' => null,
+            _ => throw new AmqpException(ReplyCode.SyntaxError, $"a table has a value of the unknown type {(int)type}"),
+        };
+}

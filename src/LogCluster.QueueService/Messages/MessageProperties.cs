@@ -1,0 +1,115 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using System.Text;
+
+namespace LogCluster.QueueService.Messages;
+
+/// <summary>The properties of the class basic, as a content header has them: flags, and a value for each flag that is set.</summary>
+internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
+{
+    /// <summary>The limit at a publish. It leaves room for the address of direct replies.</summary>
+    public const int BytesMax = FrameRoomBytes - 100;
+
+    public const int TtlAndPriorityFlags = (1 << ExpirationBit) | (1 << PriorityBit);
+
+    /// <summary>They must fit into the largest frame of AMQP 0-9-1, beside its own 8 bytes and behind class, weight and size.</summary>
+    private const int FrameRoomBytes = (128 << 10) - 8 - 12;
+
+    private const int FirstBit = 15;
+    private const int HeadersBit = 13;
+    private const int DeliveryModeBit = 12;
+    private const int PriorityBit = 11;
+    private const int CorrelationIdBit = 10;
+    private const int ReplyToBit = 9;
+    private const int ExpirationBit = 8;
+    private const int MessageIdBit = 7;
+    private const int TimestampBit = 6;
+    private const int UserIdBit = 4;
+    private const int LastBit = 2;
+
+    /// <summary>Only the delivery mode 2.</summary>
+    public static MessageProperties Persistent { get; } = new(new byte[] { 0x10, 0, 2 });
+
+    public FieldTable Headers => Has(HeadersBit) ? new(Bytes[Find(HeadersBit)][sizeof(int)..]) : default;
+
+    public int Priority => Has(PriorityBit) ? Bytes.Span[Find(PriorityBit)][0] : 0;
+
+    public ReadOnlySpan<byte> EncodedCorrelationId => Bytes.Span[Find(CorrelationIdBit)];
+
+    public ReadOnlySpan<byte> EncodedMessageId => Bytes.Span[Find(MessageIdBit)];
+
+    public ReadOnlySpan<byte> EncodedTimestamp => Bytes.Span[Find(TimestampBit)];
+
+    public string? ReplyTo => TextAt(ReplyToBit);
+
+    public string? UserId => TextAt(UserIdBit);
+
+    public string? Expiration => TextAt(ExpirationBit);
+
+    /// <summary>The expiration, if it is a number.</summary>
+    public long? TtlMs => long.TryParse(Expiration, NumberStyles.None, CultureInfo.InvariantCulture, out var ms) ? ms : null;
+
+    public bool FitIntoFrame => Bytes.Length <= FrameRoomBytes;
+
+    private ushort Flags => new FieldReader(Bytes).Short();
+
+    /// <summary>Throws <see cref="AmqpException"/> if they are malformed, and would break the consumer that gets them.</summary>
+    public void Check()
+    {
+        if (Find(LastBit).End.Value != Bytes.Length || Flags % (1 << LastBit) != 0 || !FitIntoFrame)
+            throw new AmqpException(ReplyCode.FrameError, "the properties of a message are malformed, or too large for a frame");
+        FieldTable.Checked(Headers.Bytes);
+    }
+
+    public MessageProperties WithHeaders(FieldTable headers)
+    {
+        Span<byte> size = stackalloc byte[sizeof(int)];
+        BinaryPrimitives.WriteInt32BigEndian(size, headers.Bytes.Length);
+        return With(HeadersBit, size, headers.Bytes.Span);
+    }
+
+    /// <param name="address">In ASCII.</param>
+    public MessageProperties WithReplyTo(string address) => With(ReplyToBit, [(byte)address.Length], Encoding.ASCII.GetBytes(address));
+
+    /// <summary>Adds a header, or replaces it.</summary>
+    public MessageProperties WithHeader(Field header) =>
+        WithHeaders(FieldTable.Of(Headers.Fields.Where(field => field.Name != header.Name).Append(header)));
+
+    public MessageProperties WithoutExpiration() => With(ExpirationBit, [], []);
+
+    /// <param name="size">Empty removes the value.</param>
+    private MessageProperties With(int bit, ReadOnlySpan<byte> size, ReadOnlySpan<byte> value)
+    {
+        var old = Find(bit);
+        byte[] bytes = [.. Bytes.Span[..old.Start], .. size, .. value, .. Bytes.Span[old.End..]];
+        BinaryPrimitives.WriteUInt16BigEndian(bytes, (ushort)(size.IsEmpty ? Flags & ~(1 << bit) : Flags | (1 << bit)));
+        return new(bytes);
+    }
+
+    private bool Has(int bit) => (Flags & (1 << bit)) != 0;
+
+    private string? TextAt(int bit) => Has(bit) ? Encoding.UTF8.GetString(Bytes.Span[Find(bit)][1..]) : null;
+
+    /// <summary>The place of a value with its size. For an absent one it is empty.</summary>
+    private Range Find(int wanted)
+    {
+        var reader = new FieldReader(Bytes);
+        var flags = reader.Short();
+        var start = 0;
+        for (var bit = FirstBit; bit >= wanted; bit--)
+        {
+            start = reader.Position;
+            if ((flags & (1 << bit)) == 0)
+                continue;
+            _ = bit switch
+            {
+                HeadersBit => reader.LongBytes(),
+                DeliveryModeBit or PriorityBit => reader.Take(1),
+                TimestampBit => reader.Take(sizeof(long)),
+                _ => reader.ShortBytes(),
+            };
+        }
+
+        return start..reader.Position;
+    }
+}

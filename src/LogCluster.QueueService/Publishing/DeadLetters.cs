@@ -1,0 +1,100 @@
+using System.Text;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Publishing;
+
+/// <summary>
+/// Writes and reads the history of a dead letter, as RabbitMQ 4 does. The header x-death has one entry for each queue and reason, the
+/// latest first. A history that a client publishes does not count.
+/// </summary>
+internal static class DeadLetters
+{
+    private const string HistoryHeader = "x-death";
+    private const string FirstPrefix = "x-first-death-";
+    private const string LastPrefix = "x-last-death-";
+    private const string Rejected = "rejected";
+
+    /// <summary>The message as it goes to the dead-letter exchange of a queue.</summary>
+    public static AmqpMessage Compose(AmqpMessage message, DeathReason reason, string queue, QueueOptions options, long wallClockMs)
+    {
+        var word = reason switch
+        {
+            DeathReason.Expired => "expired",
+            DeathReason.Overflow => "maxlen",
+            DeathReason.DeliveryLimit => "delivery_limit",
+            _ => Rejected,
+        };
+        var history = HistoryOf(message);
+        var index = history.FindIndex(entry => TextOf(entry, "queue") == queue && TextOf(entry, "reason") == word);
+        var latest = index < 0 ? NewEntry(message, word, queue, wallClockMs) : CountedAgain(history[index]);
+        Field[] added =
+        [
+            Field.Of(HistoryHeader, history.Where((_, i) => i != index).Prepend(latest).Select(entry => Field.Of("", entry))),
+            .. message.IsDeadLetter ? [] : Summary(FirstPrefix),
+            .. Summary(LastPrefix),
+        ];
+        var kept = message.Properties.Headers.Fields.Where(field => !Array.Exists(added, other => other.Name == field.Name));
+        var exchange = Encoding.UTF8.GetBytes(options.DeadLetterExchange ?? "");
+        var key = options.DeadLetterKey is { } given ? Encoding.UTF8.GetBytes(given) : message.RoutingKey;
+        return AmqpMessage.Of(
+            [(byte)exchange.Length, .. exchange, (byte)key.Length, .. key],
+            Fit(message.Properties.WithoutExpiration(), [.. kept], added),
+            message.Body.Span,
+            options.DeadLetterKey is not null ? MessageOrigin.DeadLetterWithNewKey
+                : message.IsDeadLetter ? message.Origin
+                : MessageOrigin.DeadLetter
+        );
+
+        Field[] Summary(string prefix) =>
+            [Field.Of($"{prefix}exchange", message.Exchange), Field.Of($"{prefix}queue", queue), Field.Of($"{prefix}reason", word)];
+    }
+
+    /// <summary>The queues that a message has left since a client last rejected it. In one of them it would circle forever.</summary>
+    public static List<string?> QueuesOfCircle(AmqpMessage message) =>
+        [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
+
+    private static List<FieldTable> HistoryOf(AmqpMessage message) =>
+        message.IsDeadLetter && message.Properties.Headers.Find(HistoryHeader)?.Items is { } items
+            ? [.. items.Select(item => item.Table).OfType<FieldTable>()]
+            : [];
+
+    private static string? TextOf(FieldTable entry, string name) => entry.Find(name)?.Text;
+
+    private static FieldTable NewEntry(AmqpMessage message, string reason, string queue, long wallClockMs)
+    {
+        const int KeysMax = 32;
+        List<Field> fields =
+        [
+            Field.Of("count", 1),
+            Field.Of("reason", reason),
+            Field.Of("queue", queue),
+            Field.Of("time", wallClockMs / 1_000, 'T'),
+            Field.Of("exchange", message.Exchange),
+            Field.Of(
+                "routing-keys",
+                message.ListKeys().Where(key => key.Length <= byte.MaxValue).Take(KeysMax).Select(key => Field.Of("", key))
+            ),
+        ];
+        if (message.Properties.Expiration is { } expiration)
+            fields.Insert(0, Field.Of("original-expiration", expiration));
+        return FieldTable.Of(fields);
+    }
+
+    private static FieldTable CountedAgain(FieldTable entry) =>
+        FieldTable.Of(entry.Fields.Select(field => field is { Name: "count", Integer: { } count } ? Field.Of("count", count + 1) : field));
+
+    /// <summary>The properties must fit into a frame. If they do not, the publisher's largest headers give way.</summary>
+    private static MessageProperties Fit(MessageProperties properties, List<Field> kept, Field[] added)
+    {
+        var whole = properties.WithHeaders(FieldTable.Of([.. kept, .. added]));
+        var excess = whole.Bytes.Length - MessageProperties.BytesMax;
+        if (excess <= 0)
+            return whole;
+        var bySize = new Stack<Field>(kept.OrderBy(field => field.Value.Length));
+        while (excess > 0 && bySize.TryPop(out var largest))
+            excess -= largest.NameUtf8.Length + largest.Value.Length;
+        return properties.WithHeaders(FieldTable.Of([.. bySize, .. added]));
+    }
+}

@@ -1,0 +1,90 @@
+using System.Text;
+using System.Text.Unicode;
+using LogCluster.Messaging.Shipping;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Records;
+using LogCluster.Rules;
+
+namespace LogCluster.QueueService.Publishing;
+
+/// <summary>
+/// Maps messages to records and back. The body is the value, the routing key is the key, and headers with text or bytes are headers. One
+/// more header has the head of the message, so a consumer of AMQP gets exactly what was published.
+/// </summary>
+internal static class MessageRecords
+{
+    /// <param name="headers">Room to work in.</param>
+    public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
+    {
+        headers.Clear();
+        AddHeaders(message, queue, wallClockMs, headers);
+        batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
+    }
+
+    public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> origin)
+    {
+        var headers = new List<RecordHeader>();
+        AddHeaders(message, queue, wallClockMs, headers);
+        return new(KeyOf(message).ToMemory(), message.Body, [.. headers, .. origin]);
+    }
+
+    /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
+    /// <param name="queue">The routing key of a record whose key cannot be one.</param>
+    public static AmqpMessage ToMessage(in RecordView record, string queue)
+    {
+        if (MessageFormat.FindPublished(record, record.Value.Span) is { } published)
+            return published;
+
+        var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
+        var properties =
+            record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
+        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
+    }
+
+    private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
+
+    /// <summary>An exchange topic gets none of the publisher's headers, since it would take them for instructions.</summary>
+    private static void AddHeaders(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
+    {
+        if (queue.IsDelayQueue)
+        {
+            var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
+            headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
+            headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
+        }
+
+        foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers.Fields)
+        {
+            if (field is { IsTextOrBytes: true, Name: not MessageFormat.HeadHeader and var name })
+                headers.Add(new(name, field.Value));
+        }
+
+        headers.Add(new(MessageFormat.HeadHeader, message.Head));
+    }
+
+    /// <summary>Leaves out those that no frame could carry. Of several with one name the last counts, as in Kafka's clients.</summary>
+    private static FieldTable HeadersOf(in RecordView record)
+    {
+        const int FieldOverheadBytes = 6;
+        var fields = new Dictionary<string, Field>(StringComparer.Ordinal);
+        var room = MessageProperties.BytesMax;
+        foreach (var header in record.Headers)
+        {
+            var value = header.Value.Span;
+            var bytes = header.KeyUtf8.Length + value.Length + FieldOverheadBytes;
+            if (bytes > room || !IsShortString(header.KeyUtf8))
+                continue;
+            room -= bytes;
+            var type =
+                header.Value.IsNull ? 'V'
+                : Utf8.IsValid(value) ? 'S'
+                : 'x';
+            fields[header.Key] = new(header.KeyUtf8.ToArray(), type, value.ToArray());
+        }
+
+        return FieldTable.Of(fields.Values);
+    }
+
+    private static bool IsShortString(ReadOnlySpan<byte> text) => text.Length <= byte.MaxValue && Utf8.IsValid(text);
+}

@@ -1,0 +1,82 @@
+using LogCluster.Core.Security;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Publishing;
+
+/// <summary>
+/// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
+/// Each dead letter needs the rights of the user who set the dead-letter exchange (decision 0022).
+/// </summary>
+internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCopy topology, AmqpContext node)
+{
+    /// <summary>Null if the messages go with the rights of the node.</summary>
+    private Sender? Owner { get; } = SenderOf(options.DeadLetterOwner);
+
+    /// <summary>The copies count in its quota.</summary>
+    public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
+
+    private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
+
+    public AmqpMessage Compose(AmqpMessage message, DeathReason reason) =>
+        reason == DeathReason.Due
+            ? DelayedExchanges.AsDue(message)
+            : DeadLetters.Compose(message, reason, queue.Name, options, node.Runtime.WallClockMs);
+
+    /// <summary>Finds the queues for a composed message, or else says which right the owner lacks.</summary>
+    public (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message)
+    {
+        var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(message.ListKeys()));
+        if (FindDenial(entries) is { } denial)
+            return (targets, denial);
+        // A history that fills a whole frame has gone on for long enough.
+        if (!message.Properties.FitIntoFrame)
+            return (targets, null);
+        if (
+            entries is [AmqpExchange exchange]
+            && topology.Route(exchange, message.ListKeys(), message.Properties, targets) is { } closed
+            && targets is []
+        )
+            return (targets, $"the maker of their way to {closed} may no longer use it");
+        targets.AddRange(entries.OfType<AmqpQueue>());
+        var circle = DeadLetters.QueuesOfCircle(message);
+        targets.RemoveAll(target => circle.Contains(target.Name));
+        return (targets, null);
+    }
+
+    /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
+    public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
+
+    private static Sender? SenderOf(string caller) =>
+        caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");
+
+    private string? FindDenial(List<Destination> entries) =>
+        Owner is null
+            ? null
+            : node.Queues.Services.Producer.Owners.FindDenial(
+                Owner,
+                [
+                    new(AclOperation.Read, queue.Guarded.Name),
+                    .. entries.Select(entry => new TopicRight(AclOperation.Write, entry.Guarded.Name)),
+                ]
+            );
+
+    /// <summary>The exchange, or for the default exchange the queues of the keys.</summary>
+    private List<Destination> EntriesOf(List<string> keys)
+    {
+        List<Destination> entries = [];
+        if (ExchangeName is { } name && topology.FindExchange(queue.VirtualHost, name) is { } exchange)
+            entries.Add(exchange);
+        foreach (var key in ExchangeName == "" ? keys.Distinct(StringComparer.Ordinal) : [])
+        {
+            if (topology.FindQueue(queue.VirtualHost, key) is { } named)
+                entries.Add(named);
+        }
+
+        return entries;
+    }
+}

@@ -1,0 +1,48 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Publishing;
+
+/// <summary>The writers of this node, one for each partition of a queue that has got a message here. Thread-safe.</summary>
+internal sealed class WriterTable(TopologyCopy topology, NodeLinks links, AmqpContext node)
+{
+    private readonly ConcurrentDictionary<Uuid, Dictionary<int, QueueWriter>> _byQueue = new();
+
+    private LengthGuard Guard => field ??= new(this, topology, links, node);
+
+    /// <summary>Writes a message that comes from another queue.</summary>
+    /// <param name="onDone">Called when each queue has taken or refused it, on any thread.</param>
+    public void Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
+    {
+        node.Budgets.AmqpPublishes.Charge(message.MemoryBytes);
+        var publication = new Publication(message, (node.Budgets.AmqpPublishes, message.MemoryBytes), onDone);
+        queues.ForEach(queue => Write(queue, publication));
+        publication.EndPart(isTaken: true);
+    }
+
+    public void Write(AmqpQueue queue, Publication publication)
+    {
+        var partition = queue.PartitionOf(publication.Message, node.Image);
+        var writers = _byQueue.GetOrAdd(queue.Id, static _ => []);
+        lock (writers)
+        {
+            if (!writers.TryGetValue(partition, out var writer))
+            {
+                writers[partition] = writer = queue.IsInMemory
+                    ? new MemoryWriter(queue, Guard, topology, links, node)
+                    : new TopicWriter(queue, partition, Guard, topology, node) { Brake = queue.IsDelayQueue ? new(links, node) : null };
+                // It may have been deleted since the message was routed.
+                if (topology.FindQueue(queue.Id) is null)
+                    Forget(queue.Id);
+            }
+
+            writer.Add(publication);
+        }
+    }
+
+    public void Forget(Uuid queue) => _byQueue.TryRemove(queue, out _);
+}

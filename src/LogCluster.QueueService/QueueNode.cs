@@ -1,0 +1,226 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService;
+
+/// <summary>
+/// The queue service of a broker. It does nothing until the first client of the cluster has caused <c>__amqp_topology</c> to be created.
+/// From then on it runs on every broker, because one without a listener may lead queues, too. Thread-safe.
+/// </summary>
+public sealed class QueueNode : ILinkReceiver
+{
+    private const int UpkeepIntervalMs = 1_000;
+    private const int UpkeepRestMsMax = 10_000;
+
+    /// <summary>How long a stop waits until the acknowledgements of its clients are stored.</summary>
+    private const int DrainMsMax = 3_000;
+
+    private readonly AmqpContext _node;
+    private readonly NodeLinks _links;
+    private readonly QueueProvisioner _provisioner;
+    private readonly TopologyLeader _topologyLeader;
+    private readonly CoordinatorLeadership _leadership;
+    private readonly LeaderTable _leaders;
+    private readonly Gateway _gateway;
+    private volatile bool _isRunning;
+    private volatile bool _isDraining;
+
+    /// <param name="router">For the links to other nodes.</param>
+    public QueueNode(AmqpContext node, LeaderRouter router)
+    {
+        _node = node;
+        _links = new(node, router, this);
+        _provisioner = new(node, _links, router);
+        _topologyLeader = new(node, _provisioner);
+        _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
+        var topology = new TopologyCopy(node, _links, OnQueueDeleted, OnOptionsChanged);
+        _gateway = new(node, topology, _links, new(topology, _links, node));
+        _leaders = new(topology, _provisioner, _gateway.Writers, _links, node);
+    }
+
+    internal AmqpContext Context => _node;
+
+    /// <inheritdoc cref="IQueueDeclarations.Version"/>
+    public long DeclarationsVersion => _gateway.Topology.Version;
+
+    /// <summary>Null while this node does not know the topology. A queue that no longer exists has no settings.</summary>
+    public QueueDeclaration? DeclarationOf(string queueId)
+    {
+        var hasLease = _gateway.Topology.HasLease;
+        var declaration = Uuid.TryParse(queueId, out var id) ? _gateway.Topology.DeclarationOf(id) : null;
+        return declaration ?? (hasLease ? new(MessageFormat.Published) : null);
+    }
+
+    /// <summary>Follows the metadata, after the partitions have. One call at a time.</summary>
+    /// <param name="touched">The topics that have changed since the last call.</param>
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _leadership.Apply(image, touched);
+        _links.FollowMetadata();
+        if (!_node.IsLive(_node.Self))
+        {
+            _gateway.Topology.OnFenced();
+            _gateway.Connections.All.ForEach(open => open.PostFenced());
+        }
+
+        if (_isRunning || image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+            return;
+        _isRunning = true;
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _gateway.Topology.RunAsync));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP leaders", () => RepeatAsync(StartLeadersAsync)));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _leaders.WatchAsync));
+    }
+
+    /// <summary>A log was created that could not be created before.</summary>
+    public void OnLogRecovered() => _leadership.Refresh();
+
+    /// <summary>Takes a frame of another node's AMQP part. False if that node must begin a new stream.</summary>
+    public bool Receive(ReadOnlyMemory<byte> frame) => _links.Receive(frame);
+
+    /// <summary>
+    /// Sends the clients to other nodes, waits a moment for their channels to close, and has the queues store where they are.
+    /// </summary>
+    public async Task DrainAsync()
+    {
+        _isDraining = true;
+        _gateway.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
+        for (var endMs = _node.MonotonicMs + DrainMsMax; _gateway.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
+            await _node.PauseAsync(10);
+        await _leaders.DrainAsync();
+    }
+
+    public Task StopAsync()
+    {
+        _node.IsStopped = true;
+        _leaders.All.ForEach(leader => leader.Stop());
+        _links.Stop();
+        return _topologyLeader.StopAsync();
+    }
+
+    void ILinkReceiver.OnMessage(Incoming message)
+    {
+        switch (message.Body)
+        {
+            case QueueUpdate update:
+                _leaders.Post(update.Queue, update.Partition, message);
+                break;
+            case QueueInquiry inquiry:
+                _leaders.Post(inquiry.Queue, inquiry.Partition, message);
+                break;
+            case QueueHandover handover:
+                _leaders.Post(handover.Queue, handover.Partition, message);
+                break;
+            case QueueRoom room:
+                _leaders.Post(room.Queue, 0, message);
+                break;
+            case DelayBacklog question:
+                _node.Spawn(async () => _links.Respond(message, await DelayBrake.ServeAsync(question, _node)));
+                break;
+            case QueueAppend append:
+                _leaders.Post(append.Queue, 0, message);
+                break;
+            case QueueReport report:
+                (_gateway.Addresses.Find(report.Attachment) as Attachment)?.OnMessage(message);
+                break;
+            case NodeSurvey survey:
+                _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _gateway, _leaders)));
+                break;
+            case DirectReply reply when _gateway.Addresses.Find(reply.Address) is ReplyConsumer consumer:
+                consumer.OnMessage(message);
+                break;
+            case DirectReply:
+                _links.Respond(message, new QueueCounts());
+                break;
+            default:
+                Serve(message);
+                break;
+        }
+    }
+
+    void ILinkReceiver.OnBreak(NodeId peer, bool isGone)
+    {
+        _leaders.All.ForEach(leader => leader.OnBreak(peer, isGone));
+        _gateway.Addresses.All.ForEach(address => address.OnBreak(peer, isGone));
+    }
+
+    private void Serve(Incoming call) =>
+        _node.Spawn(async () =>
+        {
+            try
+            {
+                _links.Respond(
+                    call,
+                    call.Body is QueueGroupChange change ? await _provisioner.ServeAsync(change) : await _topologyLeader.ServeAsync(call)
+                );
+            }
+            catch (IOException)
+            {
+                _links.Respond(call, null);
+            }
+        });
+
+    private void OnOptionsChanged() => _leaders.All.ForEach(leader => leader.OnOptionsChanged());
+
+    private void OnQueueDeleted(Uuid id)
+    {
+        _leaders.Stop(id);
+        _gateway.Writers.Forget(id);
+    }
+
+    /// <summary>The way in for the clients of a protocol; null if the node cannot serve them now.</summary>
+    internal async Task<Gateway?> OpenGatewayAsync() =>
+        await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _gateway;
+
+    /// <summary>
+    /// Runs some work over all queues after each change that may concern them, and until it returns true. Clients cause changes all the
+    /// time, so it rests for a millisecond for each topic, unless a broker comes or goes.
+    /// </summary>
+    private async Task RepeatAsync(Func<Task<bool>> work)
+    {
+        var restEndMs = long.MinValue;
+        for ((object, object Brokers, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(UpkeepIntervalMs))
+        {
+            (object, object Brokers, long, long) inputs = (
+                _node.Image.Topics,
+                _node.Image.Brokers,
+                _gateway.Topology.AppliedOffset,
+                _leaders.EndedCount
+            );
+            if (inputs == done || (inputs.Brokers == done?.Brokers && _node.MonotonicMs < restEndMs))
+                continue;
+            done = await work() ? inputs : null;
+            restEndMs = _node.MonotonicMs + Math.Min(_node.Image.Topics.Count, UpkeepRestMsMax);
+        }
+    }
+
+    private Task<bool> StartLeadersAsync()
+    {
+        _leaders.StartAll();
+        return Task.FromResult(true);
+    }
+
+    /// <summary>The declaration of an exclusive queue may take effect after its connection has given it up, and has ended.</summary>
+    private async Task<bool> TidyAsync()
+    {
+        var orphans = _gateway.Topology.Queues.FindAll(queue =>
+            queue.Record.Node == _node.Self.Value
+            && !queue.Record.Connection.IsZero
+            && _gateway.Connections.Find(queue.Record.Connection) is null
+        );
+        await orphans.Select(queue => _gateway.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
+        return await _topologyLeader.TidyAsync() && orphans.Count == 0;
+    }
+}

@@ -1,0 +1,134 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Messaging.Exchanges;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Records;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+
+namespace LogCluster.QueueService.Runtime;
+
+/// <summary>The node, as its AMQP part sees it. Thread-safe.</summary>
+public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplication replication, LiveConfig live)
+{
+    /// <summary>The id that every AMQP client has in quotas.</summary>
+    public const string ClientId = QueueResources.ClientId;
+
+    private readonly Random _random = runtime.OwnRandom();
+    private volatile bool _isStopped;
+
+    public NodeId Self => self;
+
+    public NodeRuntime Runtime => runtime;
+
+    public NodeReplication Replication => replication;
+
+    /// <summary>Runs connections and queues: the event loop of the network.</summary>
+    public required SynchronizationContext Loop { get; init; }
+
+    public required PartitionTable Partitions { get; init; }
+
+    public required Queueing Queues { get; init; }
+
+    public required ExchangeTable Exchanges { get; init; }
+
+    public required GroupCoordinator Groups { get; init; }
+
+    public required Authorizer Authorizer { get; init; }
+
+    public required ClientQuotas Quotas { get; init; }
+
+    public required TrafficHistory Traffic { get; init; }
+
+    public required FencingGate Gate { get; init; }
+
+    public required ControllerClient Controller { get; init; }
+
+    public required TopicService Topics { get; init; }
+
+    public required CoordinatorTopic TopologyTopic { get; init; }
+
+    public required CoordinatorTopic OffsetsTopic { get; init; }
+
+    public required CoordinatorTopic ShareStateTopic { get; init; }
+
+    public required ProducerIdPool ProducerIds { get; init; }
+
+    public required ProduceRouter Writes { get; init; }
+
+    /// <summary>Null on a node that measures nothing.</summary>
+    public AmqpMetrics? Metrics { get; init; }
+
+    public AmqpRules Rules { get; init; } = AmqpRules.Right;
+
+    /// <summary>Of the budget for temporary queues, by the users who have declared them.</summary>
+    internal UserShares TemporaryShares { get; } = new();
+
+    public MetadataImage Image => replication.Image;
+
+    public NodeConfig Config => live.Current;
+
+    public TimeProvider Time => runtime.Time;
+
+    public NodeBudgets Budgets => runtime.Budgets;
+
+    public long MonotonicMs => Time.MonotonicMs();
+
+    /// <summary>Ends all loops and retries.</summary>
+    public bool IsStopped
+    {
+        get => _isStopped;
+        set => _isStopped = value;
+    }
+
+    public Uuid NewId()
+    {
+        lock (_random)
+            return Uuid.Random(_random);
+    }
+
+    /// <summary>A random number that is not negative.</summary>
+    public int NewNumber()
+    {
+        lock (_random)
+            return _random.Next();
+    }
+
+    public bool IsLive(NodeId broker) => Image.Brokers.GetValueOrDefault(broker) is { IsFenced: false };
+
+    /// <summary>The leader of a partition; <see cref="NodeId.None"/> without one.</summary>
+    public NodeId LeaderOf(TopicImage? topic, int partition) =>
+        topic?.Partitions.GetValueOrDefault(partition)?.Leader is { } leader && IsLive(leader) ? leader : NodeId.None;
+
+    public Task PauseAsync(long ms) => Task.Delay(TimeSpan.FromMilliseconds(ms), Time);
+
+    /// <summary>Starts work on the loop, after the caller's turn. Its failure is reported, and costs nothing else.</summary>
+    public void Spawn(Func<Task> work) => Loop.Post(unused => _ = RunAsync(work), null);
+
+    public void Report(Exception failure)
+    {
+        if (!IsStopped)
+            runtime.Failures.Report(FailureDomain.Request, "of AMQP", failure);
+    }
+
+    private async Task RunAsync(Func<Task> work)
+    {
+        try
+        {
+            await work();
+        }
+        catch (Exception e)
+        {
+            Report(e);
+        }
+    }
+}

@@ -1,0 +1,63 @@
+using LogCluster.Core;
+using LogCluster.Networking;
+using LogCluster.Node.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.QueueService.Runtime;
+
+/// <summary>The log lines of the AMQP part.</summary>
+public static partial class AmqpEvents
+{
+    [LoggerMessage(EventId = EventIds.AmqpListening, Level = LogLevel.Information, Message = "AMQP clients can connect to {Listeners}")]
+    public static partial void LogAmqpListening(this ILogger logger, string listeners);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpClientFailed,
+        Level = LogLevel.Warning,
+        Message = "The AMQP client at {Remote} got an error: {Reason}"
+    )]
+    public static partial void LogAmqpClientFailed(this ILogger logger, PeerAddress remote, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpTopologyLoaded,
+        Level = LogLevel.Information,
+        Message = "Loaded {Count} exchanges, queues and bindings of AMQP in {Duration}"
+    )]
+    public static partial void LogAmqpTopologyLoaded(this ILogger logger, int count, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpTopologyMoved,
+        Level = LogLevel.Information,
+        Message = "Another node now keeps the exchanges, queues and bindings of AMQP"
+    )]
+    public static partial void LogAmqpTopologyMoved(this ILogger logger);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpTopicMissing,
+        Level = LogLevel.Warning,
+        Message = "AMQP clients have to wait, because __amqp_topology cannot be created yet: {Reason}"
+    )]
+    public static partial void LogAmqpTopicMissing(this ILogger logger, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpMessagesRefused,
+        Level = LogLevel.Warning,
+        Message = "The AMQP queue {Resource} refused {Count} messages: {Reason}"
+    )]
+    public static partial void LogAmqpMessagesRefused(this ILogger logger, string resource, int count, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpForwardingWaits,
+        Level = LogLevel.Warning,
+        Message = "Dead letters or delayed messages wait in {Resource}: {Reason}"
+    )]
+    public static partial void LogAmqpForwardingWaits(this ILogger logger, string resource, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.AmqpPeerRunsKafka,
+        Level = LogLevel.Warning,
+        Message = "Broker {Broker} runs Kafka, so AMQP clients wait for each queue that it leads, "
+            + "and for everything if it leads __amqp_topology"
+    )]
+    public static partial void LogAmqpPeerRunsKafka(this ILogger logger, NodeId broker);
+}

@@ -1,0 +1,46 @@
+using System.Diagnostics.Metrics;
+
+namespace LogCluster.QueueService.Runtime;
+
+/// <summary>Counts what the AMQP clients of this node do. Durable queues also have the metrics of topics and share groups.</summary>
+public sealed class AmqpMetrics(Meter meter)
+{
+    public UpDownCounter<long> Connections { get; } =
+        meter.CreateUpDownCounter<long>("logcluster.amqp.connections", null, "Open connections of AMQP clients.");
+
+    public UpDownCounter<long> Blocked { get; } =
+        meter.CreateUpDownCounter<long>(
+            "logcluster.amqp.blocked.connections",
+            null,
+            "AMQP connections whose publishes wait for memory, a disk or replicas."
+        );
+
+    public Counter<long> Published { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.published", null, "Messages that AMQP clients published.");
+
+    public Counter<long> Unroutable { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that no binding led to a queue.");
+
+    public Counter<long> Forwarded { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.forwarded", null, "Dead letters and delayed messages that were routed to a queue.");
+
+    public Counter<long> Dropped { get; } =
+        meter.CreateCounter<long>(
+            "logcluster.amqp.dropped",
+            null,
+            "Rejected, expired, surplus and delayed messages that had no queue to go to."
+        );
+
+    public Counter<long> Refused { get; } =
+        FromZero(meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take."));
+
+    public Counter<long> Delivered { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages that went to AMQP clients.");
+
+    /// <summary>An alert sees no increase when a series begins at 1.</summary>
+    private static Counter<long> FromZero(Counter<long> counter)
+    {
+        counter.Add(0);
+        return counter;
+    }
+}

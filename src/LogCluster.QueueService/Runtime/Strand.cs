@@ -1,0 +1,80 @@
+namespace LogCluster.QueueService.Runtime;
+
+/// <summary>
+/// Runs callbacks one at a time, on the threads of a loop. Code that starts on it also continues there after each await, so the state of
+/// one connection needs no lock. A turn runs all callbacks that have gathered. Any thread may post.
+/// </summary>
+internal sealed class Strand(SynchronizationContext loop, IStrandOwner owner) : SynchronizationContext
+{
+    private readonly Lock _lock = new();
+    private Queue<(SendOrPostCallback Callback, object? State)> _waiting = new();
+    private Queue<(SendOrPostCallback Callback, object? State)> _running = new();
+    private bool _isScheduled;
+
+    public override void Post(SendOrPostCallback d, object? state)
+    {
+        lock (_lock)
+        {
+            _waiting.Enqueue((d, state));
+            if (_isScheduled)
+                return;
+            _isScheduled = true;
+        }
+
+        Schedule();
+    }
+
+    public void Post(Action action) => Post(static state => ((Action)state!)(), action);
+
+    /// <summary>Causes a turn.</summary>
+    public void Wake() => Post(static _ => { }, null);
+
+    public override SynchronizationContext CreateCopy() => this;
+
+    private void Schedule() => loop.Post(static self => ((Strand)self!).RunTurn(), this);
+
+    private void RunTurn()
+    {
+        lock (_lock)
+            (_running, _waiting) = (_waiting, _running);
+        var outer = Current;
+        SetSynchronizationContext(this);
+        Run(static state => ((IStrandOwner)state!).OnTurnBeginning(), owner);
+        while (_running.TryDequeue(out var next))
+            Run(next.Callback, next.State);
+        Run(static state => ((IStrandOwner)state!).OnTurnEnding(), owner);
+        SetSynchronizationContext(outer);
+        lock (_lock)
+        {
+            _isScheduled = _waiting.Count > 0;
+            if (!_isScheduled)
+                return;
+        }
+
+        Schedule();
+    }
+
+    private void Run(SendOrPostCallback callback, object? state)
+    {
+        try
+        {
+            callback(state);
+        }
+        catch (Exception e)
+        {
+            owner.OnFailure(e);
+        }
+    }
+}
+
+/// <summary>The state that a <see cref="Strand"/> guards. All calls run on it.</summary>
+internal interface IStrandOwner
+{
+    void OnTurnBeginning();
+
+    /// <summary>The moment to send what the turn has gathered.</summary>
+    void OnTurnEnding();
+
+    /// <summary>A callback has thrown. This must not throw.</summary>
+    void OnFailure(Exception failure);
+}

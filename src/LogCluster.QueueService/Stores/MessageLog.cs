@@ -1,0 +1,120 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Publishing;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Records;
+
+namespace LogCluster.QueueService.Stores;
+
+/// <summary>Reads the log of a durable queue as messages. Not thread-safe.</summary>
+internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
+{
+    private const int RunRecordsMax = 256;
+
+    private static int MessageReadBytes => Knob.Of(256 << 10);
+
+    private SourceBatch? _located;
+
+    /// <summary>Reads the messages of ascending records, up to about so many bytes. Null for one that the log has lost.</summary>
+    /// <returns>An entry for each record, from the first on, that it has got to; none if the log cannot be read.</returns>
+    public List<AmqpMessage?> Read(List<OpenRecord> records, long bytesMax)
+    {
+        if (share.Log.Read(records) is not { } data)
+            return [];
+        using var region = data.Region;
+        using var copy = region is null ? null : new PooledBuffer(region.Length);
+        region?.CopyTo(0, copy!.Span);
+        return Decode(copy is null ? data.Memory.Span : copy.Span, records, bytesMax);
+    }
+
+    /// <summary>Reads offsets in any order, as far as the caller goes. Null for a missing one. Throws <see cref="IOException"/>.</summary>
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets)
+    {
+        for (var next = 0; next < offsets.Count; )
+        {
+            var messages = RunFrom(offsets, next) is [_, ..] run ? Read(run, MessageReadBytes) : [null];
+            if (messages.Count == 0)
+                throw Unreadable();
+            foreach (var message in messages)
+                yield return (offsets[next++], message);
+        }
+    }
+
+    /// <summary>The next offsets that one read can get. Empty if the first one is missing.</summary>
+    private List<OpenRecord> RunFrom(IReadOnlyList<long> offsets, int first)
+    {
+        var run = new List<OpenRecord>();
+        var bytes = 0L;
+        foreach (var offset in offsets.Skip(first).Take(RunRecordsMax))
+        {
+            var last = run.Count > 0 ? run[^1] : null;
+            if (offset <= last?.Offset || Locate(offset) is not { } batch || (batch != last?.Batch && bytes >= MessageReadBytes))
+                break;
+            bytes += batch == last?.Batch ? 0 : batch.SizeBytes;
+            run.Add(new(offset, batch, MessageFacts.Unknown));
+        }
+
+        return run;
+    }
+
+    private SourceBatch? Locate(long offset)
+    {
+        if (offset < share.Source.Log.LogStartOffset)
+            return null;
+        if (offset >= _located?.BaseOffset && offset < _located.NextOffset)
+            return _located;
+        var read = share.Source.Log.Read(offset, maxBytes: 1);
+        using var slice = read.Slice;
+        if (slice is null)
+            return read.Error is ErrorCode.None or ErrorCode.OffsetOutOfRange ? null : throw Unreadable();
+        Span<byte> bytes = stackalloc byte[RecordBatchLayout.HeaderSizeBytes];
+        slice.CopyTo(0, bytes);
+        if (RecordBatchHeader.TryRead(bytes, out var header) != BatchReadStatus.Complete)
+            throw Unreadable();
+        _located = new(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
+        return offset >= header.BaseOffset ? _located : null;
+    }
+
+    private List<AmqpMessage?> Decode(ReadOnlySpan<byte> batches, List<OpenRecord> wanted, long bytesMax)
+    {
+        var found = new List<AmqpMessage?>(wanted.Count);
+        foreach (var batch in new RecordBatchEnumerator(batches))
+        {
+            if (!IsSound(batch, wanted[found.Count].Offset))
+                return found;
+            using var records = new RecordReader(batch);
+            while (records.MoveNext())
+            {
+                var record = records.Current;
+                while (found.Count < wanted.Count && wanted[found.Count].Offset < record.Offset)
+                    found.Add(null);
+                if (found.Count < wanted.Count && wanted[found.Count].Offset == record.Offset)
+                {
+                    found.Add(MessageRecords.ToMessage(record, queue.Name));
+                    bytesMax -= found[^1]!.Value.Bytes.Length;
+                }
+
+                if (found.Count == wanted.Count || bytesMax <= 0)
+                    return found;
+            }
+
+            if (records.Fault != RecordFault.None)
+                return found;
+        }
+
+        found.AddRange(new AmqpMessage?[wanted.Count - found.Count]);
+        return found;
+    }
+
+    private bool IsSound(in RecordBatchView batch, long offset)
+    {
+        var isSound = batch.IsCrcValid();
+        if (!isSound)
+            share.Source.Faults.ReportDamage(offset);
+        return isSound;
+    }
+
+    private IOException Unreadable() => new($"{share.Source.TopicPartition} cannot be read.");
+}

@@ -1,0 +1,124 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Storage;
+
+namespace LogCluster.QueueService.Stores;
+
+/// <summary>
+/// A durable queue: its messages are in a topic, and its window is that of the <see cref="SharePartition"/> of its group.
+/// </summary>
+internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpContext node) : IQueueStore, IOffsetWaiter
+{
+    private readonly MessageLog _messages = new(queue, share);
+    private Action _wake = null!;
+
+    /// <summary>The wait for the next record.</summary>
+    private IDisposable? _watch;
+    private volatile bool _isWatching;
+    private long _trimAtMs;
+
+    public bool IsClosed => share.IsClosed;
+
+    public bool HadLeader => share.InheritedEndOffset >= 0;
+
+    /// <summary>After a failed open: another load would fail too.</summary>
+    public bool LacksState => !share.NeedsSuccessor;
+
+    public int LeaderEpoch => share.Epoch.Value;
+
+    public long EndOffset => Log.LogEndOffset;
+
+    private PartitionLog Log => share.Source.Log;
+
+    public async Task<bool> OpenAsync(Action wake)
+    {
+        _wake = wake;
+        if (!await share.AttachConsumersAsync(wake))
+            return false;
+        if (Drive(window => window.Settings.Scan.PriorityMax) == 0)
+            return true;
+        // The most urgent message may be the last one, and channels may claim all that the former leader has committed.
+        var highWatermark = share.Source.HighWatermark;
+        while (highWatermark.Current < share.InheritedEndOffset && !IsClosed)
+            await highWatermark.WaitForAsync(share.InheritedEndOffset, TimeSpan.FromSeconds(1));
+        var endOffset = highWatermark.Current;
+        while (!IsClosed && Drive(window => window.NextSurvey(endOffset, counts: false) is not null && share.Fill(new(Count: 0))))
+            await Task.Yield();
+        return true;
+    }
+
+    public T Drive<T>(Func<DeliveryWindow, T> commands) => share.Drive(commands);
+
+    public bool Fill(DeliveryWindow window, FillRequest request)
+    {
+        // Behind a backlog a new record matters only if it may overtake, or make the queue too long.
+        if (window.AvailableCount <= request.Count || window.Settings is { Length: not null } or { Scan.PriorityMax: > 0 })
+            WatchRecords();
+        return share.Fill(request);
+    }
+
+    public List<AmqpMessage?> Read(List<OpenRecord> records) => _messages.Read(records, long.MaxValue);
+
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) => _messages.Read(offsets);
+
+    public int Append(List<ReadOnlyMemory<byte>> contents) => 0;
+
+    public bool IsSame(long offset, int leaderEpoch) =>
+        leaderEpoch == LeaderEpoch || (Log.LeaderEpochs.EndOffsetFor(new(leaderEpoch), Log.LogEndOffset) is { } end && offset < end.Offset);
+
+    public async Task<bool> StoreAsync() => await share.StoreAsync() == ErrorCode.None;
+
+    public long Maintain()
+    {
+        if (!queue.Record.OwnsTopic)
+            return long.MaxValue;
+        if (node.MonotonicMs >= _trimAtMs)
+            Trim();
+        // An empty queue has no timer, but must notice its next record. That may have come just now.
+        if (Log.LogStartOffset == Log.LogEndOffset)
+            WatchRecords();
+        return Log.LogStartOffset < Log.LogEndOffset ? _trimAtMs : long.MaxValue;
+    }
+
+    public void TakeOver(MarksHandover handover) => share.TakeOver(handover);
+
+    public MarksHandover? Close()
+    {
+        _watch?.Dispose();
+        // The holders in its window end with this leader.
+        share.Close();
+        return share.Handover();
+    }
+
+    void IOffsetWaiter.Signal(WaitOutcome outcome)
+    {
+        _isWatching = false;
+        _wake();
+    }
+
+    /// <summary>Wakes the leader once, at the next record.</summary>
+    private void WatchRecords()
+    {
+        if (_isWatching)
+            return;
+        _isWatching = true;
+        _watch = share.Source.HighWatermark.Register(share.Source.HighWatermark.Current + 1, this);
+    }
+
+    /// <summary>Deletes the records that are done, and that Kafka's clients have had their time to read.</summary>
+    private void Trim()
+    {
+        var keepMs = node.Config.AmqpKeepMs;
+        _trimAtMs = node.MonotonicMs + (keepMs < 0 ? 300_000 : Math.Clamp(keepMs / 4, 1_000, 300_000));
+        var doneBelow = share.StoredStartOffset;
+        if (keepMs < 0 || doneBelow <= Log.LogStartOffset)
+            return;
+        var firstKept = Log.FindByTimestamp(Math.Max(0, node.Runtime.WallClockMs - keepMs))?.Offset ?? doneBelow;
+        if (firstKept > Log.LogStartOffset)
+            _ = share.Source.DeleteBelow(Math.Min(doneBelow, firstKept));
+    }
+}

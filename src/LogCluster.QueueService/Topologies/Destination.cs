@@ -1,0 +1,172 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>An exchange or a queue. Only its policy changes, and any thread may read it.</summary>
+internal abstract class Destination(Uuid id, string virtualHost, string name, ReadOnlyMemory<byte> arguments)
+{
+    public Uuid Id => id;
+
+    public string VirtualHost => virtualHost;
+
+    public string Name => name;
+
+    public FieldTable Arguments => new(arguments);
+
+    public AmqpPolicy? Policy { get; private set; }
+
+    /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
+    public abstract Resource Guarded { get; }
+
+    /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
+    public abstract string Declarer { get; }
+
+    /// <summary>An estimate of what it costs a node, with the leader's second copy.</summary>
+    public virtual long MemoryBytes => 1_000 + (2L * arguments.Length) + (8L * name.Length);
+
+    public virtual void Follow(AmqpPolicy? policy) => Policy = policy;
+
+    /// <summary>Names an object as RabbitMQ does in its errors.</summary>
+    public static string Describe(string kind, string name, string virtualHost) => $"{kind} '{name}' in vhost '{virtualHost}'";
+}
+
+internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.Id, record.VirtualHost, record.Name, record.Arguments)
+{
+    public const string AlternateArgument = "alternate-exchange";
+
+    public ExchangeRecord Record => record;
+
+    public override string Declarer => record.Owner;
+
+    public override Resource Guarded => Resource.Topic(record.Resource);
+
+    /// <summary>The exchange for the messages that match no binding here; null without one.</summary>
+    public string? Alternate => (Arguments.Find(AlternateArgument) ?? Policy?.Definition.Find(AlternateArgument))?.Text;
+
+    /// <summary>The user who set the alternate exchange.</summary>
+    public RouteOwner Owner { get; private set; } = new(record.Owner);
+
+    /// <summary>The name of its delay queue; null unless it is a delayed exchange.</summary>
+    public string? DelayQueue { get; } = record.Type == DelayedExchanges.Type ? DelayedExchanges.QueueNameOf(record.Name) : null;
+
+    public override void Follow(AmqpPolicy? policy)
+    {
+        base.Follow(policy);
+        Owner = new(policy is not null && Arguments.Find(AlternateArgument) is null ? policy.Record.Owner : record.Owner);
+    }
+
+    public override string ToString() => Describe("exchange", Name, VirtualHost);
+}
+
+internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, record.VirtualHost, record.Name, record.Arguments)
+{
+    public QueueRecord Record => record;
+
+    public QueuePhase Phase => (QueuePhase)record.Phase;
+
+    public bool IsInMemory => record.Topic.Length == 0;
+
+    /// <summary>It belongs to a delayed exchange, and no client sees it.</summary>
+    public bool IsDelayQueue => record.DelayedExchange.Length > 0;
+
+    public QueueOptions Options { get; private set; } = new(record, policy: null);
+
+    public override string Declarer => record.Owner;
+
+    public override Resource Guarded => Resource.Topic(IsInMemory ? record.Resource : record.Topic);
+
+    public override long MemoryBytes => base.MemoryBytes + 3_000;
+
+    public override void Follow(AmqpPolicy? policy)
+    {
+        base.Follow(policy);
+        Options = new(record, policy);
+    }
+
+    /// <summary>The topic to which its messages are written; null if this image lacks it.</summary>
+    public TopicImage? FindWriteTopic(MetadataImage image) =>
+        !IsDelayQueue ? image.FindTopic(record.TopicId)
+        : QueueResources.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
+        : null;
+
+    /// <summary>In an existing topic the routing key chooses the partition, as the key of a Kafka producer does.</summary>
+    public int PartitionOf(AmqpMessage message, MetadataImage image) =>
+        IsInMemory || record.OwnsTopic ? 0 : Partitioner.ForKey(message.RoutingKey, PartitionCount(image));
+
+    public int PartitionCount(MetadataImage image) => IsInMemory ? 1 : image.FindTopic(record.TopicId)?.Partitions.Count ?? 1;
+
+    /// <summary>The node that delivers from a partition; <see cref="NodeId.None"/> while there is none.</summary>
+    public NodeId LeaderOf(int partition, AmqpContext node) =>
+        node.Image.NextOffset < record.MetadataOffset || IsLost(node.Image) ? NodeId.None
+        : IsInMemory ? new(record.Node)
+        : node.LeaderOf(node.Image.FindTopic(record.TopicId), partition);
+
+    /// <summary>True if its node or its topic is gone. The leader of the topology then deletes it.</summary>
+    public bool IsLost(MetadataImage image)
+    {
+        if (image.NextOffset < record.MetadataOffset)
+            return false;
+        var hasNode =
+            record.Node < 0
+            || (
+                image.Brokers.GetValueOrDefault(new(record.Node)) is { IsFenced: false } broker
+                && broker.IncarnationId == record.Incarnation
+            );
+        return !hasNode
+            || (!IsInMemory && !image.TopicNamesById.ContainsKey(record.TopicId))
+            || (IsDelayQueue && FindWriteTopic(image) is null);
+    }
+
+    public override string ToString() => Describe("queue", Name, VirtualHost);
+}
+
+/// <summary>Clients see only a queue that is ready. In the other phases the leader works on its topic and its group. Stored.</summary>
+internal enum QueuePhase : sbyte
+{
+    Ready,
+    Creating,
+    Deleting,
+}
+
+/// <summary>A way from an exchange to a queue or to another exchange.</summary>
+internal sealed class AmqpBinding(BindingRecord record)
+{
+    public BindingRecord Record => record;
+
+    public RouteOwner Owner { get; } = new(record.Owner);
+
+    /// <summary>Two bindings with the same identity are one.</summary>
+    public (Uuid Source, Uuid Target, string Key, string Arguments) Identity =>
+        (record.Source, record.Target, record.Key, new FieldTable(record.Arguments).Identity);
+
+    /// <summary>An estimate, with its places in the indexes.</summary>
+    public long MemoryBytes => 600 + (100L * record.Key.AsSpan().Count('.')) + (4L * record.Key.Length) + (16L * record.Arguments.Length);
+}
+
+/// <summary>The owner of a binding or an alternate exchange. It routes only while this user has the rights (decision 0022).</summary>
+/// <param name="caller">Empty if the cluster had no authorizer then.</param>
+internal sealed class RouteOwner(string caller)
+{
+    /// <summary>The ACLs that have last allowed the way.</summary>
+    private volatile AclImage? _allowedBy;
+
+    /// <summary>A denial is audited.</summary>
+    public bool MayRoute(Authorizer authorizer, AmqpExchange source, Destination target)
+    {
+        var acls = authorizer.Image?.Acls;
+        if (caller.Length == 0 || (acls is not null && ReferenceEquals(acls, _allowedBy)))
+            return true;
+        var access = authorizer.AccessOf(new Sender(Caller.TryParse(caller)!, AmqpContext.ClientId, "an AMQP binding"));
+        if ((access.Check(AclOperation.Read, source.Guarded) ?? access.Check(AclOperation.Write, target.Guarded)) is not null)
+            return false;
+        _allowedBy = acls;
+        return true;
+    }
+}

@@ -1,0 +1,64 @@
+using System.Globalization;
+using System.Text;
+using LogCluster.Core;
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// The bindings of a consistent-hash exchange, whose keys are weights. Each binding draws a number from the message and its target, and the
+/// best draw wins (weighted rendezvous hashing, by Schindelhauer and Schomaker). So all nodes agree without any state, and a binding that
+/// comes or goes moves only its own messages.
+/// </summary>
+internal sealed class HashIndex(FieldTable arguments) : IBindingIndex
+{
+    public const string Type = "x-consistent-hash";
+    private const string HeaderArgument = "hash-header";
+    private const string PropertyArgument = "hash-property";
+
+    private readonly string? _header = arguments.Find(HeaderArgument)?.Text;
+    private readonly string? _property = arguments.Find(PropertyArgument)?.Text;
+    private readonly Dictionary<AmqpBinding, (uint Seed, int Weight)> _bindings = [];
+
+    /// <summary>Why an exchange cannot have these arguments; null if it can.</summary>
+    public static string? FaultOf(FieldTable arguments) =>
+        arguments.Find(PropertyArgument) switch
+        {
+            null => null,
+            _ when arguments.Find(HeaderArgument) is not null => $"{HeaderArgument} and {PropertyArgument} exclude each other",
+            { Text: "correlation_id" or "message_id" or "timestamp" } => null,
+            _ => $"{PropertyArgument} must be correlation_id, message_id or timestamp",
+        };
+
+    /// <summary>Null unless the key is a positive number.</summary>
+    public static int? WeightOf(string key) =>
+        int.TryParse(key, NumberStyles.None, CultureInfo.InvariantCulture, out var weight) && weight > 0 ? weight : null;
+
+    public void Add(AmqpBinding binding) => _bindings.Add(binding, (HashOf($"{binding.Record.Target}"), WeightOf(binding.Record.Key) ?? 1));
+
+    public void Remove(AmqpBinding binding) => _bindings.Remove(binding);
+
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
+    {
+        var hash = _property switch
+        {
+            "correlation_id" => Crc32C.Compute(properties.EncodedCorrelationId),
+            "message_id" => Crc32C.Compute(properties.EncodedMessageId),
+            "timestamp" => Crc32C.Compute(properties.EncodedTimestamp),
+            _ => HashOf(_header is null ? keys[0] : properties.Headers.Find(_header)?.Identity ?? ""),
+        };
+        if (_bindings.Count > 0)
+            matches.Add(_bindings.MaxBy(one => Math.Log(Draw(hash, one.Value.Seed)) / one.Value.Weight).Key);
+    }
+
+    private static uint HashOf(string text) => Crc32C.Compute(Encoding.UTF8.GetBytes(text));
+
+    /// <summary>A number above 0 and up to 1, by the finalizer of SplitMix64.</summary>
+    private static double Draw(uint hash, uint seed)
+    {
+        var bits = ((ulong)hash << 32) | seed;
+        bits = (bits ^ (bits >> 30)) * 0xBF58476D1CE4E5B9;
+        bits = (bits ^ (bits >> 27)) * 0x94D049BB133111EB;
+        return Math.ScaleB(((bits ^ (bits >> 31)) >> 11) + 1, -53);
+    }
+}

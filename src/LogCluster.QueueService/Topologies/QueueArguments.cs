@@ -1,0 +1,62 @@
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>The arguments of a queue that have a meaning. RabbitMQ ignores all others, and so do we.</summary>
+internal readonly record struct QueueArguments(FieldTable Table)
+{
+    private const string TypeKey = "x-queue-type";
+    private const string PriorityKey = "x-max-priority";
+    private const string SingleActiveKey = "x-single-active-consumer";
+    private const string TopicKey = "x-topic";
+
+    /// <summary>Ten years, as in RabbitMQ.</summary>
+    public const long DurationMsMax = 315_360_000_000;
+
+    /// <summary>A later declaration must repeat these, and the type.</summary>
+    public static IReadOnlyList<string> Compared { get; } =
+    [
+        SingleActiveKey,
+        PriorityKey,
+        "x-queue-mode",
+        .. QueueOptions.Keys.Where(key => key != QueueOptions.ConsumerTimeoutKey).Select(key => $"x-{key}"),
+    ];
+
+    public string Type => Table.Find(TypeKey)?.ToString() ?? "classic";
+
+    public bool IsQuorum => Type == "quorum";
+
+    /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
+    public int PriorityMax => (int)(Table.Find(PriorityKey)?.Integer ?? 0);
+
+    public bool HasSingleActiveConsumer => Table.Find(SingleActiveKey)?.Flag == true;
+
+    /// <summary>The existing topic that the queue reads; null if it gets its own.</summary>
+    public string? Topic => Table.Find(TopicKey)?.Text;
+
+    /// <summary>Throws <see cref="AmqpException"/> unless a new queue may have them.</summary>
+    /// <param name="queue">Describes the queue for the client.</param>
+    public void Check(string queue)
+    {
+        foreach (var field in Table.Fields)
+        {
+            var fault = field.Name switch
+            {
+                TypeKey when field.Text == "stream" => "streams are not supported; read the topic of a queue with a client of Kafka",
+                TypeKey when field.Text is not ("classic" or "quorum") => "it must be classic or quorum",
+                PriorityKey when field.Integer is not (>= 0 and <= byte.MaxValue) => "it must be a number up to 255",
+                PriorityKey when IsQuorum || Topic is not null => "only a classic queue without x-topic has priorities",
+                "x-delivery-limit" when !IsQuorum => "only a quorum queue counts deliveries",
+                "x-max-length" or "x-max-length-bytes" when Topic is not null =>
+                    "a queue over an existing topic has no limit of its length",
+                "x-dead-letter-routing-key" when Table.Find("x-dead-letter-exchange") is null => "it needs x-dead-letter-exchange",
+                SingleActiveKey when field.Flag is null => "it must be a boolean",
+                TopicKey when field.Text is null or "" => "it must be the name of a topic",
+                ['x', '-', .. var key] => QueueOptions.FaultOf(key, field),
+                _ => null,
+            };
+            if (fault is not null)
+                throw AmqpException.Precondition($"invalid arg '{field.Name}' for {queue}: {fault}");
+        }
+    }
+}

@@ -1,0 +1,256 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// Creates and deletes the topic and the share group of a queue. Both carry the queue's id in a setting. So each step may be repeated,
+/// also by the next leader, and none touches a topic or a group of somebody else. A null result asks for a repetition. Thread-safe.
+/// </summary>
+internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, LeaderRouter router)
+{
+    private const string FlushKey = "flush.policy";
+    private const int PlacementRetryMs = 500;
+
+    public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
+
+    public async Task<ChangeResult?> TryCreateAsync(AmqpQueue queue)
+    {
+        if (await node.OffsetsTopic.FindOrCreateAsync() is null || await node.ShareStateTopic.FindOrCreateAsync() is null)
+            return null;
+        await MakeStatesDurableAsync();
+        if (
+            queue.Record.OwnsTopic
+            && FindOwnTopic(queue) is null
+            && await TryCreateTopicAsync(queue, TopicFor(queue)) is not { Refusal: 0 } and var failed
+        )
+            return failed;
+        if (queue.IsDelayQueue && await TryCreateTopicAsync(queue, DelayTopicFor(queue)) is not { Refusal: 0 } and var refused)
+            return refused;
+        if (!queue.Record.OwnsTopic && queue.IsLost(node.Image))
+            return Refusal($"the topic or the node of {queue} is gone");
+        if (!OwnsGroup(queue))
+        {
+            if (QueueResources.QueueIdOf(GroupOf(queue), node.Image) is not null)
+                return GroupExists(queue.Record.Resource);
+            if (await TryChangeGroupAsync(queue, GroupStep.CheckUnused) is not { Refusal: 0 } and var used)
+                return used;
+            if (await MarkGroupAsync(queue, $"{queue.Id}") is not ErrorCode.None and var error)
+                return Outcome(error, $"the group of {queue} cannot be configured");
+        }
+
+        return OwnsGroup(queue) ? await TryChangeGroupAsync(queue, GroupStep.Create) : null;
+    }
+
+    /// <summary>
+    /// Has the share states flushed like the messages, unless the operator has chosen a policy for them. Otherwise a loss of power could
+    /// take a delivery mark, and messages would come again without the flag redelivered. False if it must be repeated.
+    /// </summary>
+    public async Task<bool> MakeStatesDurableAsync()
+    {
+        var states = ConfigResource.Topic(InternalTopic.ShareState.Name);
+        if (node.Image.FindTopic(states.Name) is null || node.Image.ConfigsOf(states).ContainsKey(FlushKey))
+            return true;
+        return !(await AlterAsync(states, FlushKey, "group")).IsRetriable();
+    }
+
+    public async Task<bool> TryDeleteAsync(AmqpQueue queue)
+    {
+        if (node.Image.NextOffset < queue.Record.MetadataOffset)
+            return false;
+        if (OwnsGroup(queue))
+        {
+            if (await TryChangeGroupAsync(queue, GroupStep.Delete) is null)
+                return false;
+            await MarkGroupAsync(queue, id: null);
+        }
+
+        foreach (var topic in OwnTopics(queue))
+            await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
+        return !OwnsGroup(queue) && OwnTopics(queue) is [];
+    }
+
+    public Task<ChangeResult?> TryChangeGroupAsync(AmqpQueue queue, GroupStep step)
+    {
+        var change = new QueueGroupChange
+        {
+            GroupId = queue.Record.Resource,
+            TopicId = TopicIdOf(queue),
+            Step = (sbyte)step,
+        };
+        var coordinator = router.ShardOf(InternalTopic.Offsets, change.GroupId) is { } shard ? router.LeaderOf(shard) : null;
+        return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, change);
+    }
+
+    /// <summary>Runs on the coordinator of the group.</summary>
+    public async Task<ChangeResult?> ServeAsync(QueueGroupChange change)
+    {
+        var groups = node.Queues.Groups;
+        switch ((GroupStep)change.Step)
+        {
+            case GroupStep.CheckUnused:
+                var (error, partitions) = await groups.PartitionsOfAsync(change.GroupId);
+                var isUsed = partitions.Any(partition => node.Image.TopicNamesById.ContainsKey(partition.TopicId));
+                return isUsed ? GroupExists(change.GroupId) : Outcome(error, "the group of the queue cannot be read");
+            case GroupStep.Create:
+                return node.Image.FindTopic(change.TopicId) is { } topic ? await CreateGroupAsync(change.GroupId, topic) : null;
+            default:
+                // A group stays if it has members of Kafka's protocol, or has turned out to be of another type.
+                var fault = await groups.DeleteOffsetsAsync(change.GroupId, topicIds: null);
+                var deleted = fault?.Code
+                    ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [change.GroupId] })).Results[0].ErrorCode;
+                return Outcome(deleted, "the group of the queue stays");
+        }
+    }
+
+    /// <summary>Gives each partition a state, unless it has one.</summary>
+    private async Task<ChangeResult?> CreateGroupAsync(string groupId, TopicImage topic)
+    {
+        var partitions = topic.Partitions.Keys.ToDictionary(index => new TopicIdPartition(topic.Id, index), _ => ShareState.NoOffset);
+        var error = (await node.Queues.Groups.AlterOffsetsAsync(groupId, partitions))?.Code ?? ErrorCode.None;
+        if (error == ErrorCode.NonEmptyGroup)
+        {
+            var states = node.Queues.Services.States;
+            var results = await partitions
+                .Keys.Select(id => states.InitializeAsync(new(groupId, id), stateEpoch: 0, ShareState.NoOffset))
+                .InOrderAsync();
+            error = results.Find(result => result != ErrorCode.None);
+        }
+
+        return error == ErrorCode.GroupIdNotFound ? GroupExists(groupId) : Outcome(error, "the group of the queue cannot be created");
+    }
+
+    private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue, CreateTopicsRequest.CreatableTopic topic)
+    {
+        bool IsOwn() => OwnTopics(queue).Exists(own => own.Name == topic.Name);
+        if (node.Image.FindTopic(topic.Name) is not null)
+            return IsOwn()
+                ? new()
+                : Refusal($"the topic '{topic.Name}' exists; to read it as a queue, declare one with the argument x-topic");
+        var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
+        var created = (await node.Topics.CreateAsync(sender, new() { Topics = [topic] })).Topics[0];
+        // The brokers are enough, but one takes no replicas for now. A client would take 406 for its own mistake.
+        if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= topic.ReplicationFactor)
+        {
+            await node.PauseAsync(PlacementRetryMs);
+            return null;
+        }
+
+        return created.ErrorCode switch
+        {
+            ErrorCode.None or ErrorCode.TopicAlreadyExists => IsOwn() ? new() : null,
+            ErrorCode.InvalidTopicException => new()
+            {
+                Refusal = (short)ReplyCode.PreconditionFailed,
+                Text = $"{created.ErrorMessage}",
+                NameCollides = true,
+            },
+            var error => Outcome(error, $"the topic of {queue} cannot be created: {created.ErrorMessage}"),
+        };
+    }
+
+    private CreateTopicsRequest.CreatableTopic TopicFor(AmqpQueue queue)
+    {
+        var replicas = node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
+            ? topology.Replicas.Length - topology.RemovingReplicas.Length
+            : 1;
+        replicas = Math.Max(replicas, node.Config.DefaultReplicationFactor);
+        (string Key, string Value)[] settings =
+        [
+            (QueueResources.IdKey, $"{queue.Id}"),
+            .. QueueResources.RequiredSettings,
+            ("min.insync.replicas", $"{Math.Max(node.Config.MinInsyncReplicas, (replicas + 1) / 2)}"),
+            ("max.message.bytes", $"{AmqpMessage.BodyBytesMax + (1 << 20)}"),
+            ("segment.bytes", $"{128 << 20}"),
+        ];
+        return new()
+        {
+            Name = queue.Record.Topic,
+            NumPartitions = 1,
+            ReplicationFactor = (short)replicas,
+            Configs =
+            [
+                .. settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Key, Value = setting.Value }),
+            ],
+        };
+    }
+
+    /// <summary>The retention of an exchange topic spares its pending messages.</summary>
+    private CreateTopicsRequest.CreatableTopic DelayTopicFor(AmqpQueue queue)
+    {
+        var topic = TopicFor(queue);
+        topic.Name = queue.Record.DelayTopic;
+        topic.Configs.Find(setting => setting.Name == "retention.ms")!.Value = "600000";
+        topic.Configs.Add(new() { Name = "exchange.type", Value = "fanout" });
+        topic.Configs.Add(new() { Name = "exchange.bindings", Value = queue.Record.Topic });
+        return topic;
+    }
+
+    private List<TopicImage> OwnTopics(AmqpQueue queue) =>
+        [.. new[] { queue.IsDelayQueue ? queue.FindWriteTopic(node.Image) : null, FindOwnTopic(queue) }.OfType<TopicImage>()];
+
+    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => AlterAsync(GroupOf(queue), QueueResources.IdKey, id);
+
+    /// <param name="value">Null removes the setting.</param>
+    private async Task<ErrorCode> AlterAsync(ConfigResource resource, string key, string? value)
+    {
+        const sbyte Set = 0;
+        const sbyte Delete = 1;
+        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
+        {
+            ResourceType = resource.Type,
+            ResourceName = resource.Name,
+            Configs =
+            [
+                new()
+                {
+                    Name = key,
+                    ConfigOperation = value is null ? Delete : Set,
+                    Value = value,
+                },
+            ],
+        };
+        return (await node.Controller.AlterConfigsAsync(new() { Resources = [change] })).Responses[0].ErrorCode;
+    }
+
+    private TopicImage? FindOwnTopic(AmqpQueue queue)
+    {
+        var image = node.Image;
+        var topic = queue.Record.OwnsTopic ? image.FindTopic(queue.Record.Topic) : null;
+        var isOwn = queue.Record.TopicId.IsZero
+            ? QueueResources.QueueIdOf(ConfigResource.Topic(queue.Record.Topic), image) == $"{queue.Id}"
+            : topic?.Id == queue.Record.TopicId;
+        return isOwn ? topic : null;
+    }
+
+    private bool OwnsGroup(AmqpQueue queue) => QueueResources.QueueIdOf(GroupOf(queue), node.Image) == $"{queue.Id}";
+
+    private static ConfigResource GroupOf(AmqpQueue queue) => new(ConfigResource.GroupType, queue.Record.Resource);
+
+    private static ChangeResult? Outcome(ErrorCode error, string failure) =>
+        error == ErrorCode.None ? new()
+        : error.IsRetriable() ? null
+        : Refusal($"{failure} ({error})");
+
+    private static ChangeResult GroupExists(string id) => Refusal($"the group '{id}' exists and is not this queue's; choose another name");
+
+    private static ChangeResult Refusal(string text) => TopologyMachine.Refusal(ReplyCode.PreconditionFailed, text);
+}
+
+/// <summary>The numbers travel between nodes.</summary>
+internal enum GroupStep : sbyte
+{
+    CheckUnused,
+    Create,
+    Delete,
+}

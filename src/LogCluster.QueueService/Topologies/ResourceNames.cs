@@ -1,0 +1,50 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// Maps the names of queues and exchanges to those of topics and groups, which ACLs name too. A legal name stays, behind the prefix of its
+/// virtual host. Any other is made legal and gets a hash. No name reaches an internal topic or the prefix of another virtual host.
+/// </summary>
+internal static class ResourceNames
+{
+    public const string DefaultVirtualHost = "/";
+
+    /// <summary>No virtual host has this prefix, because theirs have no underscore.</summary>
+    private const string EscapePrefix = "amqp_";
+
+    private const int PrefixLengthMax = 60;
+    private const int StemLengthMax = 160;
+
+    /// <param name="virtualHosts">All that the cluster has.</param>
+    /// <param name="mustHash">The plain name has turned out to collide with that of another topic.</param>
+    public static string Of(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash = false)
+    {
+        var prefix = PrefixOf(virtualHost);
+        var isLegal = !mustHash && TopicNames.FaultOf(prefix + name) is null;
+        var resource = prefix + (isLegal ? name : Hashed(name, StemLengthMax, IsOfTopic));
+        return BelongsTo(virtualHost, resource, virtualHosts) ? resource : EscapePrefix + Hashed(name, StemLengthMax, IsOfTopic);
+    }
+
+    /// <summary>Whether the queues of a virtual host may use this topic.</summary>
+    public static bool BelongsTo(string virtualHost, string topic, IEnumerable<string> virtualHosts) =>
+        virtualHost == DefaultVirtualHost
+            ? topic is not ['_' or '.', '_' or '.', ..]
+                && !virtualHosts.Any(other => other != DefaultVirtualHost && BelongsTo(other, topic, []))
+            : topic.StartsWith(PrefixOf(virtualHost), StringComparison.Ordinal);
+
+    private static string PrefixOf(string virtualHost) =>
+        virtualHost == DefaultVirtualHost ? ""
+        : virtualHost.Length is > 0 and <= PrefixLengthMax && virtualHost.All(IsOfPrefix) ? $"{virtualHost}."
+        : $"{Hashed(virtualHost, PrefixLengthMax, IsOfPrefix)}.";
+
+    private static string Hashed(string name, int lengthMax, Func<char, bool> isLegal) =>
+        $"{string.Concat(name.Take(lengthMax).Select(letter => isLegal(letter) ? letter : '-'))}"
+        + $"-{Crc32C.Compute(Encoding.UTF8.GetBytes(name)):x8}";
+
+    private static bool IsOfPrefix(char letter) => char.IsAsciiLetterOrDigit(letter) || letter == '-';
+
+    private static bool IsOfTopic(char letter) => IsOfPrefix(letter) || letter is '.' or '_';
+}

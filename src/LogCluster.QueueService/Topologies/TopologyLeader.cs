@@ -1,0 +1,221 @@
+using LogCluster.Coordinators.Shards;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+using LogCluster.Replication;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// The coordinator of the topology, on the node that leads <c>__amqp_topology</c>. A queue with a topic takes several writes, so its
+/// record says first what is intended, and each leader finishes what it finds. Thread-safe.
+/// <code>
+/// Creating --topic and group exist--> Ready --deleted or lost--> Deleting --topic and group are gone--> tombstone
+///     +-------------------------one of them is refused--------------^
+/// </code>
+/// </summary>
+internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
+{
+    /// <summary>Shorter than the timeout of a call, so that repeated calls do not pile up.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    private readonly AmqpContext _node;
+    private readonly QueueProvisioner _provisioner;
+    private readonly CoordinatorShards<TopologyMachine> _shards;
+
+    /// <summary>The queues that are being worked on. A task has a result if its queue was not created.</summary>
+    private readonly Dictionary<Uuid, Task<ChangeResult?>> _steps = [];
+
+    private volatile TopologyLeases? _leases;
+
+    public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
+        : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime.Failures)
+    {
+        _node = node;
+        _provisioner = provisioner;
+        _shards = new(this, log => new(log, new TopologyMachine(node), node.Time) { FailureReport = reason => OnFailure(0, reason) });
+    }
+
+    public int PartitionCount
+    {
+        get => _shards.PartitionCount;
+        set => _shards.PartitionCount = value;
+    }
+
+    private ILogger Log => _node.Runtime.Logging.Of(LogArea.Groups);
+
+    public void Lead(int partition, IReplicatedLog log)
+    {
+        if (partition != 0 || _node.Partitions.Find(TopicName, 0) is not { } led)
+            return;
+        _leases = new(led, _node);
+        _shards.Lead(partition, log);
+    }
+
+    public void Resign(int partition)
+    {
+        _shards.Resign(partition);
+        _leases = partition == 0 ? null : _leases;
+    }
+
+    public Task<int?> CountLoadedAsync(int partition) => _shards.CountLoadedAsync(partition, machine => machine.State.Count);
+
+    public Task StopAsync() => _shards.StopAsync();
+
+    public override void OnMoved(PartitionList partitions) => Log.LogAmqpTopologyMoved();
+
+    public override void OnLoaded(PartitionList partitions, int count, Duration duration) => Log.LogAmqpTopologyLoaded(count, duration);
+
+    /// <summary>Responds to a node's call. Null if that node should try again.</summary>
+    public async Task<IMessage?> ServeAsync(Incoming call)
+    {
+        if (_leases is not { } leases)
+            return null;
+        if (call.Body is TopologyFetch fetch)
+            return await leases.FetchAsync(call.From, fetch);
+        var result = call.Body switch
+        {
+            ExchangeRecord exchange => await ChangeAsync(machine => machine.Declare(exchange), _ => null),
+            PolicyRecord policy => await ChangeAsync(machine => machine.Declare(policy), _ => null),
+            BindingRecord binding => await ChangeAsync(machine => machine.Declare(binding), _ => null),
+            QueueRecord queue => await ChangeAsync(
+                machine => machine.Declare(queue),
+                state => state.FindQueue(queue.VirtualHost, queue.Name)
+            ),
+            TopologyRemoval removal => await ChangeAsync(machine => machine.Remove(removal, call.From), state => state.Find(removal.Id)),
+            _ => new(),
+        };
+        if (result is not { Refusal: 0 })
+            return result;
+        var offset = (call.Body as TopologyBarrier)?.Offset ?? leases.CommittedOffset;
+        await leases.WaitForHoldersAsync(offset);
+        return leases == _leases ? new ChangeResult { Offset = offset } : null;
+    }
+
+    /// <summary>Deletes the queues that are lost, and goes on with those that are half done. True if nothing was left to do.</summary>
+    public async Task<bool> TidyAsync()
+    {
+        if (_leases is null)
+            return true;
+        var due = await RunAsync(machine =>
+            machine.State.Queues.Where(queue => queue.Phase != QueuePhase.Ready || queue.IsLost(Image)).ToList()
+        );
+        if (due is null)
+            return false;
+        await due.Select(queue =>
+                ChangeAsync(
+                    machine => queue.Phase == QueuePhase.Ready ? machine.Remove(new() { Id = queue.Id }, Self) : null,
+                    state => state.Find(queue.Id)
+                )
+            )
+            .InOrderAsync();
+        return await ChangeAsync(_ => null, _ => null) is not null && await TryUpgradeStatesAsync() && due.Count == 0;
+    }
+
+    /// <summary>An older release has made its queues without durable states.</summary>
+    private async Task<bool> TryUpgradeStatesAsync()
+    {
+        try
+        {
+            var queue = await RunAsync(machine => machine.State.Queues.FirstOrDefault(queue => !queue.IsInMemory));
+            return queue is null || await _provisioner.MakeStatesDurableAsync();
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Runs a command, and then all that follows from it. Null if that takes too long, or the leadership ends.</summary>
+    /// <param name="subject">Finds the queue whose topic and group the change may concern.</param>
+    private async Task<ChangeResult?> ChangeAsync(Func<TopologyMachine, ChangeResult?> command, Func<Topology, Destination?> subject)
+    {
+        var startedAt = _node.Time.GetTimestamp();
+        var progress = await RunAsync(machine => Advance(machine, command(machine)));
+        var refusal = progress?.Refusal;
+        while (progress is { MustSweep: true } or { Unfinished: not null })
+        {
+            if (_node.Time.GetElapsedTime(startedAt) > Patience)
+                return null;
+            if (progress.Unfinished is { } queue)
+                refusal = await StepAsync(queue.Id) ?? refusal;
+            progress = await RunAsync(machine => Advance(machine, null));
+        }
+
+        return progress is null ? null : refusal ?? new();
+
+        Progress Advance(TopologyMachine machine, ChangeResult? result)
+        {
+            machine.Sweep();
+            return new(result, machine.MustSweep, subject(machine.State) is AmqpQueue { Phase: not QueuePhase.Ready } found ? found : null);
+        }
+    }
+
+    private Task<ChangeResult?> StepAsync(Uuid id)
+    {
+        lock (_steps)
+        {
+            if (!_steps.TryGetValue(id, out var step))
+                _steps[id] = step = RunStepAsync(id);
+            return step;
+        }
+    }
+
+    private async Task<ChangeResult?> RunStepAsync(Uuid id)
+    {
+        const int RetryPauseMs = 20;
+        // The task must be in the table before it ends.
+        await Task.Yield();
+        try
+        {
+            var queue = await RunAsync(machine => machine.State.Find(id) as AmqpQueue);
+            var result = queue is { Phase: not QueuePhase.Ready } ? await TryProvisionAsync(queue) : null;
+            if (result is null)
+                await _node.PauseAsync(RetryPauseMs);
+            return result is { Refusal: not 0 } ? result : null;
+        }
+        finally
+        {
+            lock (_steps)
+                _steps.Remove(id);
+        }
+    }
+
+    private async Task<ChangeResult?> TryProvisionAsync(AmqpQueue queue)
+    {
+        try
+        {
+            var isNew = queue.Phase == QueuePhase.Creating;
+            var result =
+                isNew ? await _provisioner.TryCreateAsync(queue)
+                : await _provisioner.TryDeleteAsync(queue) ? new()
+                : null;
+            if (result is null)
+                return null;
+            return await RunAsync(machine =>
+            {
+                if (isNew)
+                    machine.Move(queue, result.Refusal == 0 ? QueuePhase.Ready : QueuePhase.Deleting, _provisioner.TopicIdOf(queue));
+                else
+                    machine.Delete(queue.Id);
+                return result;
+            });
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return null;
+        }
+    }
+
+    private Task<T?> RunAsync<T>(Func<TopologyMachine, T?> command)
+        where T : class => _shards.RunAsync<T?>(0, (machine, _) => new([], command(machine)), _ => null, Patience);
+
+    private sealed record Progress(ChangeResult? Refusal, bool MustSweep, AmqpQueue? Unfinished);
+}

@@ -1,0 +1,107 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Runtime;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// Serves the topology to all nodes, for one leadership. A client may bind on one node and publish on another at once. So a node routes
+/// only under a lease, which it gets with all committed records, and a change is confirmed when each node has applied it or has lost its
+/// lease (Gray and Cheriton, "Leases"). A new leader assumes that its predecessor has just given every broker one. Thread-safe.
+/// </summary>
+internal sealed class TopologyLeases(Partition partition, AmqpContext node)
+{
+    public const int LeaseMs = 4_000;
+
+    /// <summary>The lease of a node that is fenced, or cannot rule that out. So a dead node holds up changes only briefly.</summary>
+    public const int FencedLeaseMs = 1_000;
+
+    /// <summary>The time behind <see cref="Partition.HasFollowerContact"/>.</summary>
+    private const int FollowerContactMs = 3_000;
+
+    private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
+
+    /// <summary>How often a wait looks for brokers that were fenced.</summary>
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
+
+    private static int TopologyFetchBytes => Knob.Of(1 << 20);
+
+    private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
+
+    /// <summary>The predecessor may have committed all of it, while the high watermark here is still lower.</summary>
+    private readonly long _inheritedEnd = partition.Log.LogEndOffset;
+
+    private readonly Lock _lock = new();
+    private readonly OffsetMonitor _fetches = new(node.Time);
+    private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
+        id => id,
+        _ => (0L, node.MonotonicMs + OverlapMs(node))
+    );
+
+    public long CommittedOffset => partition.HighWatermark.Current;
+
+    /// <summary>A leader that hears neither from the controller nor from a follower may have a successor.</summary>
+    private bool MayGrant =>
+        partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasFollowerContact);
+
+    /// <summary>
+    /// How long a predecessor that is cut off may still grant leases. That is 0 unless the session is shorter than its trust in followers.
+    /// </summary>
+    private static long OverlapMs(AmqpContext node) =>
+        Math.Max(0, FollowerContactMs + (long)node.Config.BrokerHeartbeatInterval.TotalMilliseconds - node.Config.BrokerSessionTimeoutMs);
+
+    /// <summary>Null if this node cannot grant the lease.</summary>
+    public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
+    {
+        if (!node.IsLive(holder))
+            return null;
+        if (fetch.Offset > partition.Log.LogEndOffset)
+            return MayGrant ? new() { HasDiverged = true } : null;
+        lock (_lock)
+        {
+            _holders[holder] = (fetch.Offset, node.MonotonicMs);
+            _fetches.Advance(_fetches.Current + 1);
+        }
+
+        if (fetch.MayWait || fetch.Offset < _inheritedEnd)
+            await partition.HighWatermark.WaitForAsync(fetch.Offset + 1, FetchWaitMax);
+        var committed = CommittedOffset;
+        var response = new TopologyBatches { NextOffset = fetch.Offset, EndOffset = Math.Max(committed, _inheritedEnd) };
+        if (fetch.Offset < committed)
+        {
+            var read = partition.Log.Read(Math.Max(fetch.Offset, partition.Log.LogStartOffset), TopologyFetchBytes, committed);
+            using var slice = read.Slice;
+            if (read.Error != ErrorCode.None)
+                return null;
+            var bytes = new byte[slice?.Length ?? 0];
+            slice?.CopyTo(0, bytes);
+            response.Batches = bytes;
+            response.NextOffset = slice is null ? committed : read.NextOffset;
+        }
+
+        return MayGrant && node.IsLive(holder) ? response : null;
+    }
+
+    /// <summary>Completes when no node routes without the records below a committed offset. Any later lease includes them.</summary>
+    public async Task WaitForHoldersAsync(long offset)
+    {
+        for (var endMs = node.MonotonicMs + LeaseMs; node.MonotonicMs < endMs && node.Rules.WaitsForLeases; )
+        {
+            var fetches = _fetches.Current;
+            lock (_lock)
+            {
+                if (
+                    _holders.All(holder =>
+                        holder.Value.Offset >= offset
+                        || node.MonotonicMs - holder.Value.AskedMs >= (node.IsLive(holder.Key) ? LeaseMs : FencedLeaseMs)
+                    )
+                )
+                    return;
+            }
+
+            await _fetches.WaitForAsync(fetches + 1, CheckInterval);
+        }
+    }
+}

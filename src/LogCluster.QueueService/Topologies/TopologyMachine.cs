@@ -1,0 +1,195 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.StateMachines;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// Decides the changes of the topology on its leader. Each command may be repeated: it creates an object unless the name is taken, or
+/// deletes one by its id. The gateway then judges what it finds in its own copy. A command returns null, or why it is refused.
+/// </summary>
+internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
+{
+    private static int TombstonesPerTurn => Knob.Of(1_000);
+
+    /// <summary>The deleted objects that may still have bindings.</summary>
+    private readonly Stack<Uuid> _deleted = new();
+
+    private ICommandHost _host = null!;
+
+    public Topology State { get; private set; } = new();
+
+    public bool HasDerivedState => true;
+
+    /// <summary>True until <see cref="Sweep"/> has deleted the bindings of all deleted objects.</summary>
+    public bool MustSweep => _deleted.Count > 0;
+
+    public static ChangeResult Refusal(ReplyCode code, string text) => new() { Refusal = (short)code, Text = text };
+
+    public void Attach(ICommandHost host) => _host = host;
+
+    public void Apply(AppliedRecord record) => State.Apply((record.Key ?? default).Span, (record.Value ?? default).Span);
+
+    public void OnApplied(long nextOffset) { }
+
+    public void Reset()
+    {
+        State = new();
+        _deleted.Clear();
+    }
+
+    public Decision<NoReply> OnLeading(HostTimers timers)
+    {
+        foreach (var id in State.BindingsFrom.Keys.Concat(State.BindingsTo.Keys).Where(id => State.Find(id) is null))
+            _deleted.Push(id);
+        return default(NoReply);
+    }
+
+    public ChangeResult? Declare(ExchangeRecord exchange)
+    {
+        if (State.Find(exchange.Id) is AmqpExchange known)
+        {
+            var changed = CopyOf(known.Record);
+            changed.Owner = exchange.Owner;
+            Write(changed.Id, changed);
+        }
+
+        if (!exchange.Id.IsZero || State.FindExchange(exchange.VirtualHost, exchange.Name) is not null)
+            return null;
+        if (
+            new AmqpExchange(exchange).DelayQueue is { } name
+            && State.FindQueue(exchange.VirtualHost, name) is not { Phase: QueuePhase.Ready }
+        )
+            return Refusal(ReplyCode.NotFound, "the exchange has just been deleted");
+        exchange = CopyOf(exchange);
+        exchange.Id = node.NewId();
+        return Create(exchange.Id, exchange.Owner, exchange);
+    }
+
+    public ChangeResult? Declare(QueueRecord queue)
+    {
+        if (State.Find(queue.Id) is AmqpQueue { Phase: QueuePhase.Ready } known)
+        {
+            var changed = CopyOf(known.Record);
+            changed.Owner = queue.Owner;
+            Write(changed.Id, changed);
+        }
+
+        if (!queue.Id.IsZero || State.FindQueue(queue.VirtualHost, queue.Name) is not null)
+            return null;
+        queue = CopyOf(queue);
+        queue.Id = node.NewId();
+        queue.Phase = (sbyte)(queue.Topic.Length == 0 ? QueuePhase.Ready : QueuePhase.Creating);
+        return Create(queue.Id, queue.Owner, queue);
+    }
+
+    public ChangeResult? Declare(BindingRecord binding)
+    {
+        if (State.Find(binding.Source) is null || State.Find(binding.Target) is null or AmqpQueue { Phase: not QueuePhase.Ready })
+            return Refusal(ReplyCode.NotFound, "an end of the binding has just been deleted");
+        var known = State.FindBinding(binding)?.Record;
+        if (known is not null && known.Id != binding.Id)
+            return null;
+        binding = CopyOf(binding);
+        binding.Id = known?.Id ?? node.NewId();
+        return Create(binding.Id, binding.Owner, binding);
+    }
+
+    public ChangeResult? Declare(PolicyRecord policy)
+    {
+        policy = CopyOf(policy);
+        policy.Id = State
+            .Policies.FirstOrDefault(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name))
+            ?.Record.Id
+            ?? node.NewId();
+        return Create(policy.Id, policy.Owner, policy);
+    }
+
+    public ChangeResult? Remove(TopologyRemoval removal, NodeId sender)
+    {
+        switch (State.Find(removal.Id))
+        {
+            case AmqpExchange exchange when removal.IfUnused && State.BindingsFrom[exchange.Id].Count > 0:
+                return Refusal(ReplyCode.PreconditionFailed, $"{exchange} in use");
+            case AmqpQueue queue when removal.IsFromLeader && queue.LeaderOf(0, node) != sender:
+                return Refusal(ReplyCode.PreconditionFailed, $"{queue} has another leader");
+            case AmqpQueue { IsDelayQueue: true } queue
+                when State.FindExchange(queue.VirtualHost, queue.Record.DelayedExchange) is { DelayQueue: not null } delayed:
+                Delete(delayed.Id);
+                break;
+            case AmqpQueue { IsInMemory: false } queue:
+                Move(queue, QueuePhase.Deleting, queue.Record.TopicId);
+                break;
+            case { } other:
+                Delete(other.Id);
+                break;
+            case null when State.FindBinding(removal.Id) is { } binding:
+                Unbind(binding);
+                break;
+            case null when State.Policies.Any(policy => policy.Record.Id == removal.Id):
+                Write(removal.Id, null);
+                break;
+        }
+
+        return null;
+    }
+
+    /// <summary>Gives a queue its next phase, unless it has changed since the caller read it.</summary>
+    public void Move(AmqpQueue queue, QueuePhase phase, Uuid topicId)
+    {
+        if ((State.Find(queue.Id) as AmqpQueue)?.Phase != queue.Phase || queue.Phase == phase)
+            return;
+        var record = CopyOf(queue.Record);
+        record.Phase = (sbyte)phase;
+        record.TopicId = topicId;
+        record.MetadataOffset = Math.Max(record.MetadataOffset, node.Image.NextOffset);
+        Write(queue.Id, record);
+    }
+
+    public void Delete(Uuid id)
+    {
+        if (State.Find(id) is AmqpExchange { DelayQueue: { } name } exchange && State.FindQueue(exchange.VirtualHost, name) is { } queue)
+            Move(queue, QueuePhase.Deleting, queue.Record.TopicId);
+        Write(id, null);
+        _deleted.Push(id);
+    }
+
+    /// <summary>Deletes some bindings of deleted objects.</summary>
+    public void Sweep()
+    {
+        for (var left = TombstonesPerTurn; left > 0 && _deleted.TryPeek(out var id); )
+        {
+            var bindings = State.BindingsFrom[id].Union(State.BindingsTo[id]).Take(left).ToList();
+            if (bindings.Count == 0)
+                _deleted.Pop();
+            bindings.ForEach(Unbind);
+            left -= bindings.Count;
+        }
+    }
+
+    private void Unbind(AmqpBinding binding)
+    {
+        Write(binding.Record.Id, null);
+        if (
+            State.Find(binding.Record.Source) is AmqpExchange { Record.IsAutoDelete: true } source
+            && State.BindingsFrom[source.Id].Count == 0
+        )
+            Delete(source.Id);
+    }
+
+    private ChangeResult? Create(Uuid id, string owner, IMessage value)
+    {
+        // The last eighth stays for channels, without which no client could delete anything.
+        if (!State.Shares.HasRoom(UserShares.UserOf(owner), (node.Budgets.AmqpObjects.LimitBytes / 8 * 7) - State.MemoryBytes))
+            return Refusal(ReplyCode.PreconditionFailed, "the nodes have no memory for more exchanges, queues and bindings");
+        Write(id, value);
+        return null;
+    }
+
+    private void Write(Uuid id, IMessage? value) => _host.ApplyStep([Topology.RecordOf(id, value)]);
+
+    private static T CopyOf<T>(T record)
+        where T : class, IMessage<T> => VersionPrefix.Decode<T>(VersionPrefix.Encode(record))!;
+}
