@@ -29,10 +29,11 @@ public static class WarningText
             PlanWarning.GroupCreated w =>
                 $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
             PlanWarning.PositionMoves(0, 0) => "The group stays where it is.",
-            PlanWarning.PositionMoves(var skipped, 0) => $"The group skips {Plural.Of(skipped, "record")}.",
+            PlanWarning.PositionMoves(_, 0) w => $"The group skips {Skipped(w)}.",
             PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Plural.Of(repeated, "record")} again.",
-            PlanWarning.PositionMoves w =>
-                $"The group skips {Plural.Of(w.SkippedCount, "record")}, and reads {Plural.Of(w.RepeatedCount, "record")} again.",
+            PlanWarning.PositionMoves w => $"The group skips {Skipped(w)}, and reads {Plural.Of(w.RepeatedCount, "record")} again.",
+            PlanWarning.FinishedRecordsForgotten(var count) => $"The group gets up to {Plural.Of(count, "finished record")} again: "
+                + "Apache Kafka and older nodes forget all acknowledgements in a reset.",
             PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
                 + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}.",
             PlanWarning.MovedSinceChange =>
@@ -60,4 +61,7 @@ public static class WarningText
                 + "LogCluster closes its connections, but Apache Kafka does not. Its ACLs stay.",
             _ => throw new UnreachableException($"{warning} has no sentence."),
         };
+
+    private static string Skipped(PlanWarning.PositionMoves moves) =>
+        (moves.MaySkipFewer ? "up to " : "") + Plural.Of(moves.SkippedCount, "record");
 }

@@ -187,6 +187,25 @@ public sealed class CommitClient(Cluster cluster)
         var error = isQueue ? ErrorCode.GroupIdNotFound : await TryCommitAsync(group, offsets);
         if (error == ErrorCode.GroupIdNotFound)
             error = await _queues.TryAlterAsync(group, offsets.ToDictionary(entry => entry.Key, entry => entry.Value.Offset));
+        ThrowIfRefused(group, error);
+    }
+
+    /// <summary>The start offsets of a share group, with their outlines.</summary>
+    internal Task<SortedDictionary<TopicPartition, GroupOffset>> OutlineAsync(string group) =>
+        _queues.FetchAsync(group, wantsOutlines: true);
+
+    /// <summary>Ends one record of a share group that is stopped or held.</summary>
+    internal async Task SkipAsync(string group, TopicPartition partition, long offset)
+    {
+        ThrowIfRefused(
+            group,
+            await _queues.TryAlterAsync(group, new Dictionary<TopicPartition, long> { [partition] = offset }, isSkip: true)
+        );
+        await _queues.WaitForLoadAsync(group, partition);
+    }
+
+    private static void ThrowIfRefused(string group, ErrorCode error)
+    {
         if (error == ErrorCode.UnknownMemberId)
             throw new AdminException($"Group {group} has a member again, so nothing was committed ({error.Name()}).");
         // The consumers of an AMQP queue are no members, so only the coordinator can refuse for them.

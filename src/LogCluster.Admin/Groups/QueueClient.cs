@@ -8,7 +8,12 @@ internal sealed class QueueClient(Cluster cluster)
 {
     /// <summary>Returns the start offsets of a share group; none for another type, or on a cluster without share groups.</summary>
     /// <param name="isForDisplay">Does not wait for offline states: those are <see cref="GroupOffset.Unknown"/>, and a gap.</param>
-    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(string group, bool isForDisplay = false)
+    /// <param name="wantsOutlines">Asks for <see cref="QueueState.Outline"/>.</param>
+    public async Task<SortedDictionary<TopicPartition, GroupOffset>> FetchAsync(
+        string group,
+        bool isForDisplay = false,
+        bool wantsOutlines = false
+    )
     {
         var offsets = new SortedDictionary<TopicPartition, GroupOffset>();
         var error = await cluster.Coordinators.CallAsync(group, async coordinator =>
@@ -16,7 +21,7 @@ internal sealed class QueueClient(Cluster cluster)
             if (!coordinator.Supports(ApiKey.DescribeShareGroupOffsets))
                 return ErrorCode.UnsupportedVersion;
             using var response = await coordinator.SendAsync(
-                new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = group, Topics = null }] }
+                new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = group, Topics = null }], WantsOutlines = wantsOutlines }
             );
             foreach (var topic in response.Body.Groups[0].Topics)
             {
@@ -49,8 +54,9 @@ internal sealed class QueueClient(Cluster cluster)
         return offsets;
     }
 
-    /// <summary>Creates the group if needed. The group forgets all deliveries in these partitions.</summary>
-    public Task<ErrorCode> TryAlterAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets) =>
+    /// <summary>Sets start offsets, and creates the group if needed.</summary>
+    /// <param name="isSkip">Ends only the record at each offset. That needs a coordinator that has outlines.</param>
+    public Task<ErrorCode> TryAlterAsync(string group, IReadOnlyDictionary<TopicPartition, long> offsets, bool isSkip = false) =>
         cluster.Coordinators.CallAsync(group, async coordinator =>
         {
             var request = new AlterShareGroupOffsetsRequest { GroupId = group };
@@ -58,7 +64,16 @@ internal sealed class QueueClient(Cluster cluster)
             {
                 request.Topics.Add(new() { TopicName = topic.Key });
                 foreach (var (id, offset) in topic)
-                    request.Topics[^1].Partitions.Add(new() { PartitionIndex = id.Partition, StartOffset = offset });
+                    request
+                        .Topics[^1]
+                        .Partitions.Add(
+                            new()
+                            {
+                                PartitionIndex = id.Partition,
+                                StartOffset = isSkip ? -1 : offset,
+                                SkippedOffset = isSkip ? offset : -1,
+                            }
+                        );
             }
 
             using var response = await coordinator.SendAsync(request);
@@ -66,6 +81,20 @@ internal sealed class QueueClient(Cluster cluster)
                 .Body.Responses.SelectMany(topic => topic.Partitions, (_, partition) => partition.ErrorCode)
                 .FirstOrDefault(code => code != ErrorCode.None, response.Body.ErrorCode);
         });
+
+    /// <summary>
+    /// Waits until the leader has loaded the changed state, and gives up silently at the timeout. Before that, the end of a hold would let
+    /// it push a record that the change has ended.
+    /// </summary>
+    public async Task WaitForLoadAsync(string group, TopicPartition partition)
+    {
+        var delay = new RetryDelay(cluster.Time, cluster.Timeout);
+        while (
+            !delay.IsOver
+            && (await FetchAsync(group, wantsOutlines: true)).GetValueOrDefault(partition).Queue?.Outline is { IsLoaded: false }
+        )
+            await delay.WaitAsync();
+    }
 
     /// <summary>
     /// Deletes the state of a queue for these partitions. Throws <see cref="AdminException"/> unless the partitions are whole topics.
@@ -97,8 +126,19 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
     /// <summary>Why its dead letters wait, as the end of a sentence; empty if they do not.</summary>
     public string WaitReason { get; private init; } = "";
 
+    /// <summary>It has consumers of AMQP, which are no members of the group.</summary>
+    internal bool IsConsumed { get; private init; }
+
+    /// <summary>Null unless it was asked for, and on Apache Kafka or an older node.</summary>
+    internal QueueOutline? Outline { get; private init; }
+
     public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;
 
     internal static QueueState Of(long lag, QueueNotes? notes) =>
-        new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead) { WaitReason = notes?.WaitReason ?? "" };
+        new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead)
+        {
+            WaitReason = notes?.WaitReason ?? "",
+            IsConsumed = notes?.IsConsumed == true,
+            Outline = notes is null ? null : VersionPrefix.Decode<QueueOutline>(notes.Outline),
+        };
 }

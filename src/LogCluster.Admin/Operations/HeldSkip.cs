@@ -1,4 +1,3 @@
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
@@ -9,10 +8,10 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
     private readonly RecordSkip _skip = new(admin, group);
     private readonly GroupHold _hold = new(admin, group);
 
-    /// <param name="offset">The record that must be the next one; null for any.</param>
+    /// <param name="offset">The record that a preview has shown; null for the usual one.</param>
     public async Task<HeldSkipPlan> PlanAsync(long? offset, CancellationToken cancellation)
     {
-        var skip = await PlanSkipAsync(offset, cancellation);
+        var skip = await _skip.PlanAsync(partition, offset, deadLetterTopic, cancellation);
         var running = new PlanWarning.GroupRunning(group, CanBeHeld: true);
         if (!skip.Offsets.Warnings.Contains(running))
             return new(skip, Hold: null, skip.Offsets.Warnings);
@@ -35,20 +34,12 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
         try
         {
             // Members commit when they revoke their partitions.
-            await _skip.ApplyAsync(await PlanSkipAsync(plan.Skip.Record.Offset, CancellationToken.None));
+            await _skip.ApplyAsync(await _skip.PlanAsync(partition, plan.Skip.Record.Offset, deadLetterTopic, CancellationToken.None));
         }
         finally
         {
             await _hold.ApplyAsync(await _hold.PlanAsync(isHeld: false));
         }
-    }
-
-    private async Task<SkipPlan> PlanSkipAsync(long? offset, CancellationToken cancellation)
-    {
-        var plan = await _skip.PlanAsync(partition, deadLetterTopic, cancellation);
-        return offset is null || plan.Record.Offset == offset
-            ? plan
-            : throw new AdminException($"Group {group} is at offset {plan.Record.Offset} of {partition} now, so nothing was skipped.");
     }
 }
 

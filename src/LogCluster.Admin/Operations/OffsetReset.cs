@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Groups;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
@@ -92,15 +93,13 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
     internal static async Task<OffsetPlan> OfAsync(AdminClient admin, string group, IEnumerable<OffsetMove> moves)
     {
         List<OffsetMove> all = [.. moves];
-        var distances = all.Select(move => move.To - move.From).OfType<long>().ToList();
-        List<PlanWarning> warnings =
-            distances.Count == 0
-                ? []
-                : [new PlanWarning.PositionMoves(distances.Sum(by => Math.Max(0, by)), distances.Sum(by => Math.Max(0, -by)))];
         var known = await admin.Groups.FindAsync(group);
+        var queues = known is { IsQueue: true } ? await admin.Commits.OutlineAsync(group) : null;
+        var warnings = await ForecastAsync(admin, all.FindAll(move => move is { From: not null, To: not null }), queues);
+        var isConsumed = queues?.Values.Any(offset => offset.Queue is { IsConsumed: true }) == true;
         if (known is null)
             warnings.Add(new PlanWarning.GroupCreated(group, [.. (await admin.Groups.ListAsync()).Select(other => other.Group)]));
-        else if (known.IsActive && await admin.Notes.FetchAsync(group) is var notes and not { IsHeld: true })
+        else if ((known.IsActive || isConsumed) && await admin.Notes.FetchAsync(group) is var notes and not { IsHeld: true })
             warnings.Add(new PlanWarning.GroupRunning(group, CanBeHeld: notes is not null));
         return new(group, all, warnings);
     }
@@ -112,5 +111,24 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
         var committed = await admin.Commits.FetchAsync(Group, isStable: true);
         if (IsRelative && Moves.Any(move => OffsetMove.Between(committed, move.Partition, move.To) != move))
             throw new AdminException($"Group {Group} has committed other offsets meanwhile, so nothing was changed. Try again.");
+    }
+
+    /// <param name="queues">Null unless it is a share group.</param>
+    private static async Task<List<PlanWarning>> ForecastAsync(
+        AdminClient admin,
+        List<OffsetMove> moves,
+        SortedDictionary<TopicPartition, GroupOffset>? queues
+    )
+    {
+        if (moves.Count == 0)
+            return [];
+        if (queues is not null)
+        {
+            var logs = await admin.Records.OpenAsync([.. moves.Select(move => move.Partition).Distinct()], isCommittedOnly: false);
+            return [.. QueueForecast.Of(moves, queues, logs.Ends)];
+        }
+
+        var distances = moves.ConvertAll(move => move.To!.Value - move.From!.Value);
+        return [new PlanWarning.PositionMoves(distances.Sum(by => Math.Max(0, by)), distances.Sum(by => Math.Max(0, -by)))];
     }
 }

@@ -23,7 +23,14 @@ public abstract record PlanWarning
 
     public sealed record GroupCreated(string Group, IReadOnlyList<string> ExistingGroups) : PlanWarning;
 
-    public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning;
+    public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning
+    {
+        /// <summary>A queue has finished some of the skipped records already, and does not say which.</summary>
+        public bool MaySkipFewer { get; init; }
+    }
+
+    /// <summary>The coordinator of a share group forgets in a reset what is finished, so up to so many records come again.</summary>
+    public sealed record FinishedRecordsForgotten(long CountMax) : PlanWarning;
 
     public sealed record ChangeUndone(OffsetChange Change) : PlanWarning;
 

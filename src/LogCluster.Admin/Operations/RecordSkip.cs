@@ -1,25 +1,39 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
+using LogCluster.Admin.Topics;
 using LogCluster.Records;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Moves a group past its next record in a partition, and may keep that record as a dead letter.</summary>
+/// <summary>
+/// Moves a group past its next record in a partition, and may keep that record as a dead letter. A share group works on many records at
+/// once, so there it ends the one that has failed most often, or any other, and leaves the rest as they are.
+/// </summary>
 public sealed class RecordSkip(AdminClient admin, string group)
 {
-    public async Task<SkipPlan> PlanAsync(TopicPartition partition, string? deadLetterTopic, CancellationToken cancellation)
+    /// <param name="offset">The record to skip; null for the usual one. Unless it is a share group, that must be the next record.</param>
+    public async Task<SkipPlan> PlanAsync(TopicPartition partition, long? offset, string? deadLetterTopic, CancellationToken cancellation)
     {
-        if ((await admin.Groups.DescribeAsync(group)).IsQueue)
-            throw new AdminException(
-                $"{group} is a share group, which skips a record by itself after share.delivery.count.limit attempts."
-            );
+        var isQueue = (await admin.Groups.DescribeAsync(group)).IsQueue;
         var deadLetters = deadLetterTopic is null ? null : await admin.Cluster.RequireTopicAsync(deadLetterTopic);
+        if (isQueue)
+        {
+            var chosen = await ChooseInQueueAsync(partition, offset, cancellation);
+            var guard = await OffsetPlan.OfAsync(admin, group, []);
+            return new(chosen, deadLetters, guard with { Warnings = [new PlanWarning.PositionMoves(1, 0), .. guard.Warnings] })
+            {
+                IsOfQueue = true,
+            };
+        }
+
         var committed = await admin.Commits.FetchAsync(group);
         var record = await new GroupPosition(admin, group, cancellation)
             .PeekAsync(id => id == partition, 1)
             .FirstOrDefaultAsync(cancellation)
             ?? throw new AdminException($"Group {group} has no unread record in {partition}.");
+        if (offset is not null && record.Offset != offset)
+            throw new AdminException($"Group {group} is at offset {record.Offset} of {partition} now, so nothing was skipped.");
         var plan = await OffsetPlan.OfAsync(admin, group, [OffsetMove.Between(committed, partition, record.Offset + 1)]);
         return new(record, deadLetters, plan with { IsRelative = true });
     }
@@ -30,7 +44,34 @@ public sealed class RecordSkip(AdminClient admin, string group)
         await plan.Offsets.RequireApplicableAsync(admin);
         if (plan.DeadLetters is not null)
             await WriteDeadLetterAsync(plan.Record, plan.DeadLetters);
-        await admin.Commits.CommitAsync(group, plan.Offsets.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
+        if (plan.IsOfQueue)
+            await admin.Commits.SkipAsync(group, plan.Record.Partition, plan.Record.Offset);
+        else
+            await admin.Commits.CommitAsync(group, plan.Offsets.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
+    }
+
+    private async Task<ConsumedRecord> ChooseInQueueAsync(TopicPartition partition, long? offset, CancellationToken cancellation)
+    {
+        if ((await admin.Commits.OutlineAsync(group)).GetValueOrDefault(partition).Queue is not { } queue)
+            throw new AdminException($"Group {group} has not read {partition}.");
+        if (queue.Outline is not { } outline)
+            throw new AdminException(
+                $"Apache Kafka or an older node keeps the state of share group {group}, and cannot end a single record. "
+                    + "The group gives one up by itself after share.delivery.count.limit attempts."
+            );
+        var fetcher = await admin.Records.OpenAsync([partition], new OffsetPosition.At(Math.Max(0, offset ?? outline.SuspectOffset)));
+        var record = await fetcher.ReadAsync(cancellation).FirstOrDefaultAsync(cancellation);
+        if (
+            record is not null
+            && record.Offset == (offset ?? record.Offset)
+            && outline.Live.Exists(span => span.First <= record.Offset && record.Offset < span.End)
+        )
+            return record;
+        throw new AdminException(
+            offset is null
+                ? $"Group {group} has no unread record in {partition}."
+                : $"Group {group} has finished offset {offset} of {partition}, or has not reached it, so nothing was skipped."
+        );
     }
 
     /// <summary>Copies the record, and adds Kafka's headers for dead letters (KIP-1191).</summary>
@@ -60,4 +101,8 @@ public sealed class RecordSkip(AdminClient admin, string group)
 }
 
 /// <summary>The record that a group skips, the topic for its copy if there is one, and the move past it.</summary>
-public sealed record SkipPlan(ConsumedRecord Record, TopicInfo? DeadLetters, OffsetPlan Offsets);
+public sealed record SkipPlan(ConsumedRecord Record, TopicInfo? DeadLetters, OffsetPlan Offsets)
+{
+    /// <summary>A share group ends the record itself, so the plan has no move.</summary>
+    internal bool IsOfQueue { get; init; }
+}

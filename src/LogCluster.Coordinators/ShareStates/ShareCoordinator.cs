@@ -47,14 +47,17 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
         ReplaceAsync(key, stateEpoch, machine => machine.Initialize(key, stateEpoch, startOffset));
 
+    public Task<ErrorCode> SkipAsync(ShareKey key, int stateEpoch, long offset) =>
+        ReplaceAsync(key, stateEpoch, machine => machine.Skip(key, stateEpoch, offset));
+
     public Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch) =>
         RunAsync(key, leaderEpoch, machine => machine.Read(key, leaderEpoch), error => (error, ShareState.None));
 
     public Task<ErrorCode> WriteAsync(ShareKey key, ShareState change) =>
         RunAsync(key, Math.Min(change.LeaderEpoch, change.StateEpoch), machine => machine.Write(key, change), error => error);
 
-    public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) =>
-        RunAsync(key, epoch: 0, machine => machine.Summarize(key), error => (error, ShareState.None), mayWrite: false);
+    public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false) =>
+        RunAsync(key, epoch: 0, machine => machine.Summarize(key, wantsOutline), error => (error, ShareState.None), mayWrite: false);
 
     public Task<ErrorCode> DeleteAsync(ShareKey key) => ReplaceAsync(key, epoch: 0, machine => machine.Delete(key));
 

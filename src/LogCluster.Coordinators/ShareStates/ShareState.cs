@@ -30,9 +30,12 @@ public readonly record struct ShareKey(string GroupId, TopicIdPartition Partitio
 /// <summary>The states of share partitions, on this node or anywhere in the cluster. Thread-safe. Failures are error codes.</summary>
 public interface IShareStates
 {
-    /// <summary>Creates the state, or replaces it. Errors: FENCED_STATE_EPOCH.</summary>
+    /// <summary>Creates the state, or resets it. Only a reset backwards forgets what is done. Errors: FENCED_STATE_EPOCH.</summary>
     /// <param name="startOffset">With -1 the partition leader chooses it, and an existing state stays.</param>
     Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset);
+
+    /// <summary>Ends one record. Errors: FENCED_STATE_EPOCH; INVALID_REQUEST if the queue has not reached it.</summary>
+    Task<ErrorCode> SkipAsync(ShareKey key, int stateEpoch, long offset);
 
     /// <summary>Fences earlier leaders. Errors: FENCED_LEADER_EPOCH; INVALID_REQUEST if there is no state.</summary>
     Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch);
@@ -41,7 +44,8 @@ public interface IShareStates
     Task<ErrorCode> WriteAsync(ShareKey key, ShareState change);
 
     /// <summary>The state without its ranges; <see cref="ShareState.None"/> if there is none.</summary>
-    Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key);
+    /// <param name="wantsOutline">Its notes get a <see cref="QueueOutline"/>, unless the coordinator is Kafka or an older node.</param>
+    Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false);
 
     Task<ErrorCode> DeleteAsync(ShareKey key);
 }

@@ -64,8 +64,24 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             return ErrorCode.None;
         if (known?.Summary.StateEpoch > stateEpoch)
             return ErrorCode.FencedStateEpoch;
-        var state = new ShareState(stateEpoch, Unread, startOffset, startOffset == ShareState.NoOffset ? -1 : 0);
-        return new([ShareStateRecords.Snapshot(key, (known?.SnapshotEpoch ?? -1) + 1, state, _timers.WallClockMs)], ErrorCode.None);
+        // A reset to the start offset itself forgets nothing either, because it may be the repetition of one forwards.
+        var state =
+            known is { Summary.StartOffset: >= 0 and var current } && startOffset >= current
+                ? new ShareProgression(known.Whole).ResetTo(startOffset)
+                : new(stateEpoch, Unread, startOffset, startOffset == ShareState.NoOffset ? -1 : 0);
+        return Replace(key, stateEpoch, state);
+    }
+
+    public Decision<ErrorCode> Skip(ShareKey key, int stateEpoch, long offset)
+    {
+        if (_states.GetValueOrDefault(key) is not { Summary.StartOffset: >= 0 } known || offset == long.MaxValue)
+            return ErrorCode.InvalidRequest;
+        // Each change of a group has an epoch of its own, so the same one is a repeated request.
+        if (known.Summary.StateEpoch >= stateEpoch)
+            return known.Summary.StateEpoch == stateEpoch ? ErrorCode.None : ErrorCode.FencedStateEpoch;
+        if (new ShareProgression(known.Whole).Skip(offset) is not { } state)
+            return ErrorCode.InvalidRequest;
+        return Replace(key, stateEpoch, state);
     }
 
     /// <summary>Gives a new leader the state. It always writes, because only a commit proves that this node still coordinates it.</summary>
@@ -108,13 +124,14 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         return new(stored.UpdateCount < _updatesPerSnapshot ? [update] : [SnapshotOf(key, stored), update], ErrorCode.None);
     }
 
-    public Decision<(ErrorCode, ShareState)> Summarize(ShareKey key) =>
+    public Decision<(ErrorCode, ShareState)> Summarize(ShareKey key, bool wantsOutline) =>
         (
             ErrorCode.None,
-            _states.GetValueOrDefault(key)?.Summary is { } state
+            _states.GetValueOrDefault(key) is { Summary: var state } stored
                 ? state with
                 {
                     LeaderEpoch = Math.Max(state.LeaderEpoch, 0),
+                    Notes = wantsOutline && state.StartOffset >= 0 ? new ShareProgression(stored.Whole).Outline() : state.Notes,
                 }
                 : ShareState.None
         );
@@ -130,6 +147,13 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
 
     public Decision<ErrorCode> Delete(ShareKey key) =>
         new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);
+
+    private Decision<ErrorCode> Replace(ShareKey key, int stateEpoch, ShareState state)
+    {
+        var snapshotEpoch = (_states.GetValueOrDefault(key)?.SnapshotEpoch ?? -1) + 1;
+        var unread = state with { StateEpoch = stateEpoch, LeaderEpoch = Unread };
+        return new([ShareStateRecords.Snapshot(key, snapshotEpoch, unread, _timers.WallClockMs)], ErrorCode.None);
+    }
 
     private StateRecord SnapshotOf(ShareKey key, StoredShareState stored) =>
         ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, stored.Whole, _timers.WallClockMs);

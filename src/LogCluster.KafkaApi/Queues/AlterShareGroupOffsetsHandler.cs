@@ -9,7 +9,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
 
-/// <summary>AlterShareGroupOffsets 0: sets the start offsets of a share group without members.</summary>
+/// <summary>AlterShareGroupOffsets 0: sets the start offsets of a share group without members, or ends single records.</summary>
 public sealed class AlterShareGroupOffsetsHandler(
     Queueing queues,
     GroupProtocol protocol,
@@ -25,7 +25,7 @@ public sealed class AlterShareGroupOffsetsHandler(
     protected override IEnumerable<string> ChangesOf(AlterShareGroupOffsetsRequest request, AlterShareGroupOffsetsResponse response) =>
         from topic in response.Responses
         where topic.Partitions.Exists(partition => partition.ErrorCode == ErrorCode.None)
-        select $"reset the offsets of group/{request.GroupId} in topic/{topic.TopicName}";
+        select $"{(IsSkip(request) ? "skipped a record" : "reset the offsets")} of group/{request.GroupId} in topic/{topic.TopicName}";
 
     protected override async ValueTask<AlterShareGroupOffsetsResponse?> HandleAsync(
         AlterShareGroupOffsetsRequest request,
@@ -35,6 +35,7 @@ public sealed class AlterShareGroupOffsetsHandler(
         if (protocol.CheckEnabled() is { } disabled)
             return Rejected(disabled);
         var (response, startOffsets) = (new AlterShareGroupOffsetsResponse(), new Dictionary<TopicIdPartition, long>());
+        var isSkip = IsSkip(request);
         foreach (var asked in request.Topics)
         {
             var denial = context.Access.Check(AclOperation.Read, Resource.Topic(asked.TopicName));
@@ -43,7 +44,8 @@ public sealed class AlterShareGroupOffsetsHandler(
             foreach (var partition in asked.Partitions)
             {
                 var fault = topic?.Partitions.ContainsKey(partition.PartitionIndex) == true ? null : denial ?? Fault.UnknownTopic;
-                fault ??= partition.StartOffset < 0 ? Negative : null;
+                var offset = isSkip ? partition.SkippedOffset : partition.StartOffset;
+                fault ??= offset < 0 ? Negative : null;
                 response
                     .Responses[^1]
                     .Partitions.Add(
@@ -55,13 +57,16 @@ public sealed class AlterShareGroupOffsetsHandler(
                         }
                     );
                 if (fault is null)
-                    startOffsets[new(topic!.Id, partition.PartitionIndex)] = partition.StartOffset;
+                    startOffsets[new(topic!.Id, partition.PartitionIndex)] = offset;
             }
         }
         await shareStateTopic.FindOrCreateAsync();
-        var failure = await queues.AlterOffsetsAsync(request.GroupId, startOffsets, context.Requester);
+        var failure = await queues.AlterOffsetsAsync(request.GroupId, startOffsets, isSkip, context.Requester);
         return failure is null ? response : Rejected(failure);
     }
+
+    private static bool IsSkip(AlterShareGroupOffsetsRequest request) =>
+        request.Topics.Exists(topic => topic.Partitions.Exists(partition => partition.SkippedOffset >= 0));
 
     private static AlterShareGroupOffsetsResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
 }

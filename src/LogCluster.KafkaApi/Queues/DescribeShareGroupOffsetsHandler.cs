@@ -29,11 +29,11 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
         {
             Groups = await request
                 .Groups.DistinctBy(group => group.GroupId, StringComparer.Ordinal)
-                .Select(group => DescribeAsync(group, context.Access))
+                .Select(group => DescribeAsync(group, request.WantsOutlines, context.Access))
                 .InOrderAsync(),
         };
 
-    private async Task<GroupResult> DescribeAsync(AskedGroup group, Access access)
+    private async Task<GroupResult> DescribeAsync(AskedGroup group, bool wantsOutlines, Access access)
     {
         if ((protocol.CheckEnabled() ?? access.Check(AclOperation.Describe, Resource.Group(group.GroupId))) is { } fault)
             return new()
@@ -43,7 +43,7 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
                 ErrorMessage = fault.Message,
             };
         var asked = group.Topics?.SelectMany(topic => topic.Partitions, (topic, index) => new TopicPartition(topic.TopicName, index));
-        var progress = await queues.StatesOfAsync(group.GroupId, asked);
+        var progress = await queues.StatesOfAsync(group.GroupId, asked, wantsOutlines);
         var (error, states) = progress;
         var ends = await endOffsets.FindAsync(states.Where(one => one.State.StartOffset >= 0).Select(one => one.Id));
         var result = new GroupResult { GroupId = group.GroupId, ErrorCode = error };

@@ -44,11 +44,14 @@ public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states
     {
         public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) => Task.FromResult(error);
 
+        public Task<ErrorCode> SkipAsync(ShareKey key, int stateEpoch, long offset) => Task.FromResult(error);
+
         public Task<(ErrorCode Error, ShareState State)> ReadAsync(ShareKey key, int leaderEpoch) => SummarizeAsync(key);
 
         public Task<ErrorCode> WriteAsync(ShareKey key, ShareState change) => Task.FromResult(error);
 
-        public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) => Task.FromResult((error, ShareState.None));
+        public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false) =>
+            Task.FromResult((error, ShareState.None));
 
         public Task<ErrorCode> DeleteAsync(ShareKey key) => Task.FromResult(error);
     }
@@ -77,7 +80,15 @@ public sealed class InitializeShareGroupStateHandler(IShareStates states)
         IShareStates target,
         ShareKey key,
         InitializeShareGroupStateRequest.PartitionData data
-    ) => new() { Partition = data.Partition, ErrorCode = await target.InitializeAsync(key, data.StateEpoch, data.StartOffset) };
+    ) =>
+        new()
+        {
+            Partition = data.Partition,
+            ErrorCode =
+                data.SkippedOffset >= 0
+                    ? await target.SkipAsync(key, data.StateEpoch, data.SkippedOffset)
+                    : await target.InitializeAsync(key, data.StateEpoch, data.StartOffset),
+        };
 }
 
 /// <summary>ReadShareGroupState 0: loads states, for a new partition leader.</summary>
@@ -174,7 +185,9 @@ public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queue
         {
             TopicId = topic.TopicId,
             Partitions = await topic
-                .Partitions.Select(data => RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), data))
+                .Partitions.Select(data =>
+                    RunAsync(target, new(request.GroupId, new(topic.TopicId, data.Partition)), request.WantsOutlines)
+                )
                 .InOrderAsync(),
         });
         return new() { Results = await topics.InOrderAsync() };
@@ -183,13 +196,13 @@ public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queue
     private static async Task<ReadShareGroupStateSummaryResponse.PartitionResult> RunAsync(
         IShareStates target,
         ShareKey key,
-        ReadShareGroupStateSummaryRequest.PartitionData data
+        bool wantsOutline
     )
     {
-        var (error, state) = await target.SummarizeAsync(key);
+        var (error, state) = await target.SummarizeAsync(key, wantsOutline);
         return new()
         {
-            Partition = data.Partition,
+            Partition = key.Partition.Partition,
             ErrorCode = error,
             StateEpoch = state.StateEpoch,
             LeaderEpoch = state.LeaderEpoch,

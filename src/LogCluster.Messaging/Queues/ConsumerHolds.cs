@@ -77,7 +77,8 @@ public sealed class ConsumerHolds
     public List<long> ExactMarks() => _window.Marks?.Exact(_window.Admitted) ?? [];
 
     /// <summary>The queue has delivered nothing for some time, so a crash should flag few records without cause.</summary>
-    public void Rest() => _window.Marks?.Retreat(_window.Admitted, Exist ? DeliveryMarks.LeadMin : 0, isFinal: false);
+    public void Rest() =>
+        _window.Marks?.Retreat(_window.Admitted, Exist && !_window.Settings.IsHeld ? DeliveryMarks.LeadMin : 0, isFinal: false);
 
     /// <summary>The leader is about to stop. It stores the exact marks, and delivers no record above them.</summary>
     public void Stop() => _window.Marks?.Retreat(_window.Admitted, lead: 0, isFinal: true);

@@ -27,7 +27,11 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <inheritdoc cref="SharePartitionTable.Verify"/>
     public void Verify(ShareKey key) => Partitions.Verify(key);
 
-    public async Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked)
+    public Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked) =>
+        StatesOfAsync(groupId, asked, wantsOutlines: false);
+
+    /// <summary>The summaries of some partitions, or with null of all. See <see cref="IShareStates.SummarizeAsync"/>.</summary>
+    public async Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked, bool wantsOutlines)
     {
         var (error, initialized) = await Groups.PartitionsOfAsync(groupId);
         var names = Services.Image.TopicNamesById;
@@ -38,7 +42,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
         var results = await wanted
             .Select(id =>
                 known.TryGetValue(id, out var stored)
-                    ? Services.States.SummarizeAsync(new(groupId, stored))
+                    ? Services.States.SummarizeAsync(new(groupId, stored), wantsOutlines)
                     : Task.FromResult((Error: ErrorCode.None, State: ShareState.None))
             )
             .InOrderAsync();
@@ -53,11 +57,20 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     }
 
     /// <inheritdoc cref="ShareGroupService.AlterOffsetsAsync"/>
-    public Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets, Requester requester) =>
+    public Task<Fault?> AlterOffsetsAsync(
+        string groupId,
+        IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
+        bool isSkip,
+        Requester requester
+    ) =>
         WithHistoryAsync(
             groupId,
-            async before => FaultOfReset(groupId, before) ?? await Groups.AlterOffsetsAsync(groupId, startOffsets),
-            id => startOffsets.TryGetValue(id, out var offset) ? offset : null,
+            async before => FaultOfReset(groupId, before) ?? await Groups.AlterOffsetsAsync(groupId, startOffsets, isSkip),
+            (id, from) =>
+                !startOffsets.TryGetValue(id, out var offset) ? null
+                : !isSkip ? offset
+                : offset == from ? from + 1
+                : from,
             requester
         );
 
@@ -69,7 +82,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
                 Services.Declarations.IsDeclared(groupId)
                     ? Task.FromResult<Fault?>(OwnedByQueue)
                     : Groups.DeleteOffsetsAsync(groupId, topicIds),
-            id => topicIds?.Contains(id.TopicId) == false ? null : -1,
+            (id, _) => topicIds?.Contains(id.TopicId) == false ? null : -1,
             requester
         );
 
@@ -85,11 +98,11 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     }
 
     /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
-    /// <param name="targetOf">The new start offset; null if the partition stays as it is.</param>
+    /// <param name="targetOf">Gets the former start offset, and returns the new one; null if the partition stays as it is.</param>
     private async Task<Fault?> WithHistoryAsync(
         string groupId,
         Func<ShareProgress, Task<Fault?>> change,
-        Func<TopicIdPartition, long?> targetOf,
+        Func<TopicIdPartition, long, long?> targetOf,
         Requester requester
     )
     {
@@ -98,7 +111,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
         var moves =
             from before in states
             let topicId = Services.Image.FindTopic(before.Id.Topic)?.Id ?? default
-            let target = targetOf(new(topicId, before.Id.Partition))
+            let target = targetOf(new(topicId, before.Id.Partition), before.State.StartOffset)
             where target is not null && before.State.StartOffset >= 0
             select new OffsetChangeValue.Move
             {

@@ -15,22 +15,29 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
     private static readonly TimeSpan InitializePatience = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
 
-    public async Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset)
+    public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
+        ReplaceAsync(key, stateEpoch, startOffset, ShareState.NoOffset);
+
+    public Task<ErrorCode> SkipAsync(ShareKey key, int stateEpoch, long offset) =>
+        ReplaceAsync(key, stateEpoch, ShareState.NoOffset, offset);
+
+    private async Task<ErrorCode> ReplaceAsync(ShareKey key, int stateEpoch, long startOffset, long skippedOffset)
     {
         var error = Unreachable;
         var startedAt = time.GetTimestamp();
         await router.RetryAsync(FirstPause, InitializePatience / 4, async () =>
         {
-            error = await TryInitializeAsync(key, stateEpoch, startOffset);
+            error = await TryReplaceAsync(key, stateEpoch, startOffset, skippedOffset);
             return !error.IsRetriable() || time.GetElapsedTime(startedAt) > InitializePatience;
         });
         return error;
     }
 
-    private Task<ErrorCode> TryInitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
+    private Task<ErrorCode> TryReplaceAsync(ShareKey key, int stateEpoch, long startOffset, long skippedOffset) =>
         router.CallAsync(
             ShardOf(key),
-            () => local.InitializeAsync(key, stateEpoch, startOffset),
+            () =>
+                skippedOffset >= 0 ? local.SkipAsync(key, stateEpoch, skippedOffset) : local.InitializeAsync(key, stateEpoch, startOffset),
             async leader =>
             {
                 var request = new InitializeShareGroupStateRequest
@@ -48,6 +55,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
                                     Partition = key.Partition.Partition,
                                     StateEpoch = stateEpoch,
                                     StartOffset = startOffset,
+                                    SkippedOffset = skippedOffset,
                                 },
                             ],
                         },
@@ -108,14 +116,15 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
             Unreachable
         );
 
-    public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key) =>
+    public Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false) =>
         router.CallAsync(
             ShardOf(key),
-            () => local.SummarizeAsync(key),
+            () => local.SummarizeAsync(key, wantsOutline),
             async leader =>
             {
                 var request = new ReadShareGroupStateSummaryRequest
                 {
+                    WantsOutlines = wantsOutline,
                     GroupId = key.GroupId,
                     Topics = [new() { TopicId = key.Partition.TopicId, Partitions = [new() { Partition = key.Partition.Partition }] }],
                 };

@@ -101,7 +101,7 @@ internal sealed class StoredQueue(SharePartition queue, QueueServices services)
             && (Epoch.Value == 0 || !services.Declarations.OwnsTopic(queue.Source.TopicPartition.Topic));
         InheritedEndOffset = isFirst ? -1 : endOffset;
         var priorityCount = settings.Scan.PriorityMax + 1;
-        // Without marks, after a reset or from an older release, any record may have been delivered.
+        // Without marks, after a reset backwards or from an older release, any record may have been delivered.
         var marks =
             state.Notes?.DeliveryMarks is { } stored && stored.Count == priorityCount
                 ? stored.Select(mark => Math.Min(mark, endOffset))

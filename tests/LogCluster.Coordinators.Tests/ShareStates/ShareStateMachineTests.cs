@@ -57,7 +57,22 @@ public sealed class ShareStateMachineTests
         var isFenced = next.StateEpoch < model?.StateEpoch;
         var error = fixture.Call(states => states.InitializeAsync(key, next.StateEpoch, next.StartOffset));
         Assert.Equal(isFenced ? ErrorCode.FencedStateEpoch : ErrorCode.None, error);
-        return isFenced ? model! : next;
+        if (isFenced)
+            return model!;
+        if (model is null || next.StartOffset < model.StartOffset)
+            return next;
+        // A reset forwards keeps what is known, and stops at a record whose dead letter is on its way.
+        var end = next.StartOffset;
+        (next.StartOffset, next.Serial) = (model.StartOffset, model.Serial);
+        for (var offset = model.StartOffset; offset < OffsetCount; offset++)
+        {
+            var isDying = model.Ranks[offset] % 10 == (int)DeliveryState.Archiving;
+            next.Ranks[offset] = offset < end && !isDying ? int.MaxValue : model.Ranks[offset];
+        }
+
+        while (next.Ranks.ElementAtOrDefault((int)next.StartOffset) == int.MaxValue)
+            next.StartOffset++;
+        return next;
     }
 
     private static void Read(Fixture fixture, ShareKey key, Model? model, Random random)

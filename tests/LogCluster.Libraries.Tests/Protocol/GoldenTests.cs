@@ -34,6 +34,8 @@ public sealed class GoldenTests
             typeof(StoreIndex),
             typeof(StorePage),
             typeof(QueueNotes),
+            typeof(QueueOutline),
+            typeof(DeclaredNotes),
             typeof(GroupNotes),
             typeof(TrafficReport),
             typeof(OffsetChangeKey),

@@ -95,7 +95,12 @@ internal static class ExecuteOption
     /// <summary>Ends the output of a change. A dry run shows all warnings, a real run only a new group or an undone change.</summary>
     public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
     {
-        context.Warn(warnings.Where(warning => !context.Get(execute) || warning is PlanWarning.GroupCreated or PlanWarning.ChangeUndone));
+        context.Warn(
+            warnings.Where(warning =>
+                !context.Get(execute)
+                || warning is PlanWarning.GroupCreated or PlanWarning.ChangeUndone or PlanWarning.FinishedRecordsForgotten
+            )
+        );
         if (!context.Get(execute))
             CommandContext.Errors.WriteLine("Nothing was changed. Use --execute to make the change.");
     }

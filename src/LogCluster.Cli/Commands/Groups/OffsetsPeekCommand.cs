@@ -53,6 +53,11 @@ internal static class OffsetsSkipCommand
             "TOPIC",
             "Copies the record to this topic first, for logctl deadletters."
         );
+        var offset = Parameter.WithValue<long?>(
+            "--offset",
+            "N",
+            "The record to end in a queue. Default: the one that has failed most often."
+        );
         return new LogctlCommand(
             "skip",
             "Moves a group that is stopped or held past its next record.",
@@ -63,13 +68,14 @@ internal static class OffsetsSkipCommand
             name,
             partition,
             deadLetters,
+            offset,
             execute,
         }.WithChange(common, async context =>
         {
             if ((await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse([context.Get(partition)]))).ToList() is not [var id])
                 throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
             var skip = new RecordSkip(context.Admin, context.Get(name));
-            var plan = await skip.PlanAsync(id, context.Get(deadLetters), context.Cancellation);
+            var plan = await skip.PlanAsync(id, context.Get(offset), context.Get(deadLetters), context.Cancellation);
             if (context.Get(execute))
                 await skip.ApplyAsync(plan);
             var action = ExecuteOption.Action(context, execute, plan.DeadLetters is null ? "skip" : $"skip into {plan.DeadLetters.Name}");

@@ -67,8 +67,13 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             error => (error, [])
         );
 
-    /// <summary>Sets start offsets, and forgets all deliveries there. Creates the group if needed. Errors: NON_EMPTY_GROUP.</summary>
-    public async Task<Fault?> AlterOffsetsAsync(string groupId, IReadOnlyDictionary<TopicIdPartition, long> startOffsets)
+    /// <summary>Sets start offsets. Creates the group if needed. Errors: NON_EMPTY_GROUP.</summary>
+    /// <param name="isSkip">Ends only the record at each offset.</param>
+    public async Task<Fault?> AlterOffsetsAsync(
+        string groupId,
+        IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
+        bool isSkip = false
+    )
     {
         // As in Kafka, a reset of no partition creates no group.
         if (startOffsets.Count == 0 && groupId.Length > 0 && await coordinator.RunAsync(groupId, (found, _) => found is null, _ => false))
@@ -77,7 +82,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
         {
             // The new epoch fences partition leaders that still have the old state.
             decision.Apply(group.EpochRecord(group.Epoch + 1, decision));
-            return group.Changes.Begin(group, startOffsets, [], decision);
+            return group.Changes.Begin(group, startOffsets, [], decision, isSkip);
         });
     }
 

@@ -48,7 +48,8 @@ internal sealed class ShareStateChanges
         ShareGroup group,
         IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
         IEnumerable<Uuid> deletedTopics,
-        GroupDecisionBuilder decision
+        GroupDecisionBuilder decision,
+        bool isSkip = false
     )
     {
         var (initializing, initialized, deleting) = group.Partitions;
@@ -65,7 +66,8 @@ internal sealed class ShareStateChanges
             group.Id,
             group.Epoch,
             startOffsets,
-            [.. deleting.Select(decision.Image.FindTopic).SelectMany(PartitionsOf)]
+            [.. deleting.Select(decision.Image.FindTopic).SelectMany(PartitionsOf)],
+            isSkip
         );
 
         bool Stays(TopicIdPartition partition) => !deleting.Contains(partition.TopicId);
@@ -94,19 +96,22 @@ internal sealed class ShareStateChanges
 }
 
 /// <summary>The work of the share coordinators for one change of a group. Immutable.</summary>
+/// <param name="IsSkip">The offsets are those of single records to end.</param>
 internal sealed record StateChange(
     string GroupId,
     int Epoch,
     IReadOnlyDictionary<TopicIdPartition, long> StartOffsets,
-    IReadOnlyList<TopicIdPartition> Deleted
+    IReadOnlyList<TopicIdPartition> Deleted,
+    bool IsSkip
 )
 {
     public async Task<ErrorCode> RunAsync(IShareStates states)
     {
         var error = await AllAsync(Deleted.Select(partition => states.DeleteAsync(new(GroupId, partition))));
+        Func<ShareKey, int, long, Task<ErrorCode>> change = IsSkip ? states.SkipAsync : states.InitializeAsync;
         return error != ErrorCode.None
             ? error
-            : await AllAsync(StartOffsets.Select(start => states.InitializeAsync(new(GroupId, start.Key), Epoch, start.Value)));
+            : await AllAsync(StartOffsets.Select(start => change(new(GroupId, start.Key), Epoch, start.Value)));
     }
 
     private static async Task<ErrorCode> AllAsync(IEnumerable<Task<ErrorCode>> calls)

@@ -61,21 +61,15 @@ export function Group({ name }: { name: string }) {
               <Table
                 label="Partitions"
                 rows={partitions}
-                columns={
-                  group.type === "share"
-                    ? queueColumns
-                    : [
-                        ...lagColumns,
-                        [
-                          "Skip",
-                          (row) =>
-                            !!row.lag && (
-                              <Remedies label="Skip one" of={[{ kind: "Skip", name, topic: row.topic, partition: row.partition }]} />
-                            ),
-                          "action",
-                        ],
-                      ]
-                }
+                columns={[
+                  ...(group.type === "share" ? queueColumns : lagColumns),
+                  [
+                    "Skip",
+                    (row) =>
+                      !!row.lag && <Remedies label="Skip one" of={[{ kind: "Skip", name, topic: row.topic, partition: row.partition }]} />,
+                    "action",
+                  ],
+                ]}
                 empty="The group reads no topic yet."
               />
             </Card>

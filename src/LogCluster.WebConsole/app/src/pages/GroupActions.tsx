@@ -103,7 +103,7 @@ export function Skip({ name, topic, partition }: { name: string; topic: string; 
           <pre>
             <Excerpt base64={preview.record!.value} />
           </pre>
-          {showMoves(preview)}
+          {preview.moves.length > 0 && showMoves(preview)}
         </>
       )}
     >

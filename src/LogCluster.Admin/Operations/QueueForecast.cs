@@ -1,0 +1,50 @@
+using LogCluster.Admin.Groups;
+using LogCluster.Admin.Positions;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// Counts what a reset does to a share group, which may have finished records above its start offset. LogCluster forgets those only in a
+/// reset backwards. Apache Kafka and release 0.9.0 do so in every reset, and do not say where they lie.
+/// </summary>
+internal static class QueueForecast
+{
+    /// <param name="moves">Each has both offsets.</param>
+    /// <param name="queues">The positions of the group, with their outlines.</param>
+    /// <param name="ends">The end offsets of the logs.</param>
+    public static IEnumerable<PlanWarning> Of(
+        IEnumerable<OffsetMove> moves,
+        IReadOnlyDictionary<TopicPartition, GroupOffset> queues,
+        IReadOnlyDictionary<TopicPartition, long> ends
+    )
+    {
+        var (skipped, repeated, forgotten, isUpperBound) = (0L, 0L, 0L, false);
+        foreach (var move in moves)
+        {
+            var (from, to, end) = (move.From!.Value, move.To!.Value, ends[move.Partition]);
+            var state = queues.GetValueOrDefault(move.Partition).Queue;
+            var (distance, open) = (Math.Max(0, to - from), state?.Open);
+            var finishedMax = Math.Max(0, end - from - (open ?? 0));
+            repeated += Math.Max(0, from - to);
+            if (state?.Outline is { HasPriorities: false } outline)
+            {
+                skipped += CountLive(to);
+                repeated += to < from ? Math.Max(0, end - from - CountLive(end)) : 0;
+                continue;
+            }
+
+            skipped += Math.Min(distance, open ?? distance);
+            isUpperBound |= distance > 0 && finishedMax > 0 && (to < end || open is null);
+            if (state?.Outline is null)
+                forgotten += Math.Clamp(end - to, 0, finishedMax);
+            else if (to < from)
+                repeated += finishedMax;
+
+            long CountLive(long below) => state!.Outline!.Live.Sum(span => Math.Max(0, Math.Min(span.End, below) - span.First));
+        }
+
+        yield return new PlanWarning.PositionMoves(skipped, repeated) { MaySkipFewer = isUpperBound };
+        if (forgotten > 0)
+            yield return new PlanWarning.FinishedRecordsForgotten(forgotten);
+    }
+}

@@ -1,0 +1,152 @@
+using LogCluster.Protocol;
+
+namespace LogCluster.Coordinators.ShareStates;
+
+/// <summary>
+/// Ends records of a stored state for an operator: all below an offset, or a single one. Everything else stays true, so it is kept: the
+/// records that are done, the delivery counts and marks, and the serial number. A <i>dying</i> record, whose dead letter is on its way, is
+/// never ended here. Its shipment would lose it, or would no longer be recognised by its target. So it may hold the start offset back.
+/// The state is not changed.
+/// </summary>
+internal sealed class ShareProgression
+{
+    private readonly ShareState _state;
+
+    /// <summary>A copy, because a leader on this node may still use the original.</summary>
+    private readonly DeclaredNotes _declared;
+
+    /// <summary>The stored ranges, and the dying records that only the notes know.</summary>
+    private readonly StateRanges _known = new();
+
+    /// <param name="state">A whole state that has a start offset.</param>
+    public ShareProgression(ShareState state)
+    {
+        _state = state;
+        _declared = state.Notes is { Declared.IsEmpty: false } notes
+            ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
+            : new();
+        var dying = _declared
+            .Letters.Select(letter => (First: letter.Offset, Count: 1))
+            .Concat(state.Notes?.InFlight?.DeadLetters.Select(letter => (First: letter.Offset, Count: 1)) ?? [])
+            .Concat(_declared.Tails.SelectMany(tail => tail.Runs, (_, run) => (run.First, run.Count)));
+        foreach (var range in state.Ranges)
+            _known.Merge(range);
+        foreach (var (first, count) in dying.Order())
+            _known.Merge(new(first, first + count - 1, DeliveryState.Archiving, short.MaxValue));
+        _known.RemoveBelow(state.StartOffset);
+    }
+
+    /// <summary>Such a queue stores cursors and its open records, and no ranges.</summary>
+    private bool HasPriorities => _declared.Cursors.Count > 0;
+
+    /// <summary>The state after a reset to an offset that is not below the start offset.</summary>
+    public ShareState ResetTo(long offset)
+    {
+        var next = End(_state.StartOffset, offset);
+        next.Notes?.Dead = 0;
+        return next;
+    }
+
+    /// <summary>The state without one record; null if it cannot express that, because the queue has not reached the record.</summary>
+    public ShareState? Skip(long offset)
+    {
+        var isReached = HasPriorities ? _declared.Open.Exists(open => open.Offset == offset) : _state.Notes is not null;
+        return isReached || offset <= _state.StartOffset ? End(offset, offset + 1) : null;
+    }
+
+    /// <summary>The notes of the state, with a <see cref="QueueOutline"/>.</summary>
+    public QueueNotes Outline()
+    {
+        var reached = _declared.Open.Where(open => !IsDying(open.Offset)).ToList();
+        var live = HasPriorities
+            ? reached
+                .Select(open => open.Offset)
+                .Union(IsDying(_state.StartOffset) ? [] : [_state.StartOffset])
+                .Order()
+                .Select(offset => (First: offset, End: offset + 1))
+            : LiveWithin(_state.StartOffset, long.MaxValue);
+        var suspects = HasPriorities
+            ? reached.OrderBy(open => (-open.DeliveryCount, -open.Priority, open.Offset)).Select(open => open.Offset)
+            : _known
+                .All.Where(range => range is { State: DeliveryState.Available, DeliveryCount: > 0 })
+                .OrderByDescending(range => range.DeliveryCount)
+                .Select(range => range.First);
+        var notes = CopyOfNotes() ?? new();
+        notes.Outline = VersionPrefix.Encode(
+            new QueueOutline
+            {
+                Live = [.. live.Select(span => new QueueOutline.OffsetSpan { First = span.First, End = span.End })],
+                HasPriorities = HasPriorities,
+                SuspectOffset = suspects.Concat(live.Select(span => span.First)).FirstOrDefault(ShareState.NoOffset),
+                IsLoaded = _state.LeaderEpoch >= 0,
+            }
+        );
+        return notes;
+    }
+
+    private ShareState End(long first, long end)
+    {
+        var notes = CopyOfNotes();
+        var next = HasPriorities ? EndAmongCursors(first, end, notes!) : EndAmongRanges(first, end);
+        notes?.Replaces = false;
+        // A truncation of records that are all done must not take the new start offset back.
+        if (next.StartOffset >= notes?.EndOffset && next.StartOffset == end)
+            (notes.EndOffset, notes.LastEpoch, notes.LastEpochStartOffset, notes.Acquired, notes.Waiting) = (0, -1, 0, 0, 0);
+        return next with { Notes = notes };
+    }
+
+    private ShareState EndAmongRanges(long first, long end)
+    {
+        var ranges = new StateRanges();
+        foreach (var range in _state.Ranges)
+            ranges.Merge(range);
+        foreach (var span in LiveWithin(Math.Max(first, _state.StartOffset), end))
+            ranges.Merge(new(span.First, span.End - 1, DeliveryState.Archived, 0));
+        var startOffset =
+            ranges.All is [{ IsDone: true } done, ..] && done.First <= _state.StartOffset ? done.Last + 1 : _state.StartOffset;
+        ranges.RemoveBelow(startOffset);
+        return _state with
+        {
+            StartOffset = startOffset,
+            DoneCount = int.CreateSaturating(ranges.All.Where(range => range.IsDone).Sum(range => range.Count)),
+            Ranges = ranges.All,
+        };
+    }
+
+    /// <summary>Only the next leader can count the records that are done, because that takes their priorities.</summary>
+    private ShareState EndAmongCursors(long first, long end, QueueNotes notes)
+    {
+        var next = VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _);
+        next.Open.RemoveAll(open => open.Offset >= first && open.Offset < end && !IsDying(open.Offset));
+        if (first <= _state.StartOffset)
+        {
+            // A record that has died before its cursor passed it is not listed yet.
+            var dying = _known.All.SelectMany(range => Enumerable.Range(0, (int)range.Count), (range, index) => range.First + index);
+            var unlisted = dying.Where(offset => offset < end).Except(_declared.Open.Select(open => open.Offset));
+            next.Open.AddRange(unlisted.Select(offset => new DeclaredNotes.OpenMessage { Offset = offset }));
+            next.Cursors = next.Cursors.ConvertAll(cursor => Math.Max(cursor, end));
+        }
+
+        notes.Declared = VersionPrefix.Encode(next);
+        var startOffset = next.Open.Select(open => open.Offset).Concat(next.Cursors).Min();
+        return _state with { StartOffset = Math.Max(_state.StartOffset, startOffset), DoneCount = -1 };
+    }
+
+    /// <summary>The spans of records between two offsets that are neither done nor dying.</summary>
+    private IEnumerable<(long First, long End)> LiveWithin(long first, long end)
+    {
+        foreach (var range in _known.All.Where(range => range.State != DeliveryState.Available && range.First < end))
+        {
+            if (first < range.First)
+                yield return (first, range.First);
+            first = Math.Max(first, range.Last + 1);
+        }
+
+        if (first < end)
+            yield return (first, end);
+    }
+
+    private bool IsDying(long offset) => _known.From(offset) is { State: DeliveryState.Archiving } range && range.First <= offset;
+
+    private QueueNotes? CopyOfNotes() => VersionPrefix.Decode<QueueNotes>(VersionPrefix.Encode(_state.Notes));
+}
