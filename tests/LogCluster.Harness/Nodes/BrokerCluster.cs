@@ -48,8 +48,8 @@ public sealed class BrokerCluster : IBrokers
         StartAsync(new BrokerCluster(Executables.Server, settingsOf, settings), count);
 
     /// <summary>Formats and starts three nodes with another release of <c>logcluster</c>.</summary>
-    public static Task<BrokerCluster> StartReleaseAsync(string executable, params string[] settings) =>
-        StartAsync(new BrokerCluster(executable, _ => [], settings), count: 3);
+    public static Task<BrokerCluster> StartReleaseAsync(string executable, Func<int, string[]> settingsOf, params string[] settings) =>
+        StartAsync(new BrokerCluster(executable, settingsOf, settings), count: 3);
 
     private static async Task<BrokerCluster> StartAsync(BrokerCluster cluster, int count)
     {

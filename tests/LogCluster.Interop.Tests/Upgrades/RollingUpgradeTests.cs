@@ -5,9 +5,9 @@ using Xunit.Abstractions;
 namespace LogCluster.Interop.Upgrades;
 
 /// <summary>
-/// Rolls three nodes under load from the program of <c>tests/setup/old-node</c> to the current one and back, twice.
+/// Rolls three nodes under load from a program of <c>tests/setup/old-node</c> to the current one and back, twice.
 /// <para>
-/// A fourth node has the only replica of one target of the exchange, and of the dead letters. In the first two rolls it is paused. So each
+/// A fourth node has the only replica of a target of delayed messages and of dead letters. In the first two rolls it is paused. So each
 /// program takes over shipments that the other one has sent, and cannot know whether they arrive. In the other two rolls the shipments
 /// flow, and the nodes are killed.
 /// </para>
@@ -15,6 +15,11 @@ namespace LogCluster.Interop.Upgrades;
 [Trait("Category", "Long")]
 public sealed class RollingUpgradeTests(ITestOutputHelper output)
 {
+    private const string OldestCommit = "83ea8892";
+
+    /// <summary>The oldest node has no AMQP.</summary>
+    private const string OldestCommitWithAmqp = "3df3dd26";
+
     private const string Backlog = "backlog";
     private const int BacklogStep = 100;
     private const int Rolls = 4;
@@ -24,10 +29,10 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     [Fact]
     public async Task Nothing_is_lost_or_doubled_in_a_rolling_upgrade_and_on_the_way_back()
     {
-        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node")) { TimeLimit = 3 * Wait.LongPatience };
-        var old = (await build.OutputAsync()).Trim();
+        var old = await OldNodeAsync(OldestCommit);
         await using var cluster = await BrokerCluster.StartReleaseAsync(
             old,
+            _ => [],
             "offsets.topic.num.partitions=3",
             "share.coordinator.state.topic.num.partitions=3",
             "group.share.min.record.lock.duration.ms=5000"
@@ -74,10 +79,76 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
 
         await records.VerifyAsync();
         output.WriteLine($"{records.AcknowledgedCount} records, {await queue.VerifyAsync()} jobs, {await exchange.VerifyAsync()} messages");
+        AssertNoFailure(cluster);
+    }
+
+    [Fact]
+    public async Task No_AMQP_message_is_lost_or_comes_again_unflagged_in_a_rolling_upgrade_and_on_the_way_back()
+    {
+        var old = await OldNodeAsync(OldestCommitWithAmqp);
+        int[] ports = [.. Enumerable.Range(0, 4).Select(_ => Ports.Free())];
+        await using var cluster = await BrokerCluster.StartReleaseAsync(
+            old,
+            id => [$"amqp.listeners=PLAINTEXT://127.0.0.1:{ports[id - 1]}"],
+            "offsets.topic.num.partitions=3",
+            "share.coordinator.state.topic.num.partitions=3"
+        );
+        var rolled = cluster.Nodes.ToList();
+        await using var load = new AmqpLoad([.. ports[..3].Select(port => $"amqp://guest:guest@127.0.0.1:{port}")]);
+        await load.DeclareAsync();
+        var fourth = cluster.Nodes[await cluster.AddAsync() - 1];
+        await CreateOnFourthNodeAsync(cluster.Bootstrap, AmqpLoad.FarTopic);
+        await load.StartAsync();
+        await load.WaitForProgressAsync(withTargets: true);
+        fourth.Pause();
+        await Wait.ForAsync(() => BrokerCluster.LaggingTopicsAsync(rolled[0]), lagging => lagging.ContainsKey(AmqpLoad.FarTopic));
+
+        for (var roll = 1; roll <= Rolls; roll++)
+        {
+            var isStalled = roll <= 2;
+            foreach (var node in rolled)
+            {
+                node.Executable = roll % 2 == 1 ? Executables.Server : old;
+                await node.RestartAsync(killed: !isStalled);
+                await BrokerCluster.InSyncAsync(node, exceptTopics: AmqpLoad.FarTopic);
+                if (roll == 1 && node == rolled[0])
+                {
+                    await load.AddFlowAsync("declared-by-new", node: 0, publisherNode: 1);
+                    await load.AddFlowAsync("declared-by-old", node: 1, publisherNode: 0);
+                }
+
+                await load.WaitForProgressAsync(withTargets: !isStalled);
+            }
+
+            // The target stays stuck from the upgrade to the way back, so each program finds the waiting letters of the other one.
+            if (roll == 2)
+            {
+                load.ExcuseWaitingLetters();
+                fourth.Resume();
+                await load.WaitForTargetsAsync();
+            }
+
+            output.WriteLine($"After roll {roll}: {load.Ledger}");
+            Assert.Empty(load.Ledger.Doubled.Take(10));
+        }
+
+        await load.DrainAsync();
+        output.WriteLine($"{load.Ledger}");
+        Assert.Empty(load.Ledger.Missing.Take(10));
+        Assert.Empty(load.Ledger.Doubled.Take(10));
+        AssertNoFailure(cluster);
+    }
+
+    private static async Task<string> OldNodeAsync(string commit)
+    {
+        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), commit) { TimeLimit = 3 * Wait.LongPatience };
+        return (await build.OutputAsync()).Trim();
+    }
+
+    private static void AssertNoFailure(BrokerCluster cluster) =>
         Assert.DoesNotContain(cluster.Nodes.SelectMany(node => node.Lines), line =>
             line.Contains("Unexpected failure", StringComparison.Ordinal)
         );
-    }
 
     private static Task CreateOnFourthNodeAsync(string bootstrap, string topic, params string[] options) =>
         Wait.RetryAsync(
