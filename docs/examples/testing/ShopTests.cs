@@ -99,7 +99,7 @@ public sealed class ShopTests(ITestOutputHelper output)
 
         await channel.BasicPublishAsync(exchange: "", routingKey: "parcels", "ship order 17"u8.ToArray());
 
-        Assert.Equal("ship order 17", FirstValue(kafka, "parcels"));
+        Assert.Equal("ship order 17", FirstValue(kafka, "parcels-queue"));
     }
 
     private static string? FirstValue(TestCluster kafka, string topic)

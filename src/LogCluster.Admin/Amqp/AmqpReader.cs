@@ -42,6 +42,25 @@ public sealed class AmqpReader(Cluster cluster)
     public Task<List<AmqpConnectionRow>> ConnectionsAsync(string? host = null) =>
         ListAsync(ConnectionOf, host is null ? ["connections"] : ["vhosts", host, "connections"]);
 
+    /// <summary>
+    /// Where the durable queue with this name is stored: that of the default virtual host, or else the only one. Null if there is none, or
+    /// if the cluster cannot say so at once.
+    /// </summary>
+    public async Task<AmqpQueueStorage?> FindStorageAsync(string name)
+    {
+        try
+        {
+            if (await CallAsync("queue-names", name) is not (200, JsonArray rows))
+                return null;
+            var row = rows.Count == 1 ? rows[0] : rows.FirstOrDefault(one => $"{one!["vhost"]}" == "/");
+            return row is null ? null : new($"{row["topic"]}", $"{row["group"]}");
+        }
+        catch (AdminException e) when (e.Error != ErrorCode.None)
+        {
+            return null;
+        }
+    }
+
     /// <summary>The topics of the queues that may get dead letters. The last queue of a chain has no dead-letter exchange.</summary>
     internal Task<List<(string Topic, bool IsLast)>> DeadLetterTopicsAsync() =>
         ListAsync(row => ($"{row["topic"]}", (bool)row["last"]!), "dead-letter-topics");
@@ -105,15 +124,21 @@ public sealed class AmqpReader(Cluster cluster)
         [.. (await GetAsync(path))?.AsArray().Select(row => read(row!)) ?? []];
 
     /// <summary>Null if there is no such thing.</summary>
-    private async Task<JsonNode?> GetAsync(params string?[] path)
+    private async Task<JsonNode?> GetAsync(params string?[] path) =>
+        await CallAsync(path) switch
+        {
+            (_, null) => null,
+            (200, var json) => json,
+            (_, { } json) => throw new AdminException($"{json["reason"]}"),
+        };
+
+    private async Task<(int Status, JsonNode? Json)> CallAsync(params string?[] path)
     {
         var request = new DescribeClusterRequest { AmqpPath = string.Join('/', path.OfType<string>().Select(Uri.EscapeDataString)) };
         using var response = await cluster.CallAnyAsync(any => any.SendAsync(request));
         response.Body.ErrorCode.ThrowIfError("AMQP");
-        if (response.Body.AmqpStatus is 0 or 404)
-            return null;
-        var json = JsonNode.Parse(response.Body.AmqpJson.Span)!;
-        return response.Body.AmqpStatus == 200 ? json : throw new AdminException($"{json["reason"]}");
+        var status = response.Body.AmqpStatus;
+        return (status, status is 0 or 404 ? null : JsonNode.Parse(response.Body.AmqpJson.Span));
     }
 }
 
@@ -133,6 +158,8 @@ public sealed record AmqpQueueRow(
     string? Topic,
     string? Group
 );
+
+public sealed record AmqpQueueStorage(string Topic, string Group);
 
 public sealed record AmqpQueueDetails(AmqpQueueRow Queue, List<AmqpConsumerRow> Consumers, List<AmqpBindingRow> Bindings);
 

@@ -15,6 +15,9 @@ internal static class ManagementApi
         try
         {
             var call = new ApiCall(gateway ?? throw new IOException("The node cannot serve AMQP now."), request);
+            // Tools ask this before they look at any group, so it must not wait for a topology that has no leader.
+            if (request.Method == "GET" && call.Path is ["queue-names", var queue])
+                return new QueueCalls(call).ListNamed(queue);
             await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
             return call.Path is ["users" or "permissions" or "topic-permissions", ..]
                 ? throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls")

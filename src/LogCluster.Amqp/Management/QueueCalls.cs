@@ -41,6 +41,21 @@ internal sealed class QueueCalls(ApiCall call)
         return call.One(row);
     }
 
+    /// <summary>Our own call: the topic and the group of the durable queue with this name, in each virtual host that has one.</summary>
+    public ManagementResponse ListNamed(string name) =>
+        call.Many(
+            call.Node.Config.AmqpVirtualHosts.Select(host => call.Find(host, name, isQueue: true))
+                .OfType<AmqpQueue>()
+                .Where(queue => !queue.IsInMemory),
+            queue =>
+                new()
+                {
+                    ["vhost"] = queue.VirtualHost,
+                    ["topic"] = queue.Record.Topic,
+                    ["group"] = queue.Record.Resource,
+                }
+        );
+
     /// <summary>As in RabbitMQ, a queue that is down has no counts, so that no script takes it for empty.</summary>
     private JsonObject RowOf(AmqpQueue queue, List<SurveyResult.LeaderFacts> leaders)
     {

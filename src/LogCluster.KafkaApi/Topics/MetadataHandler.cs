@@ -93,7 +93,7 @@ public sealed class MetadataHandler(
         if (missing.Count == 0)
             return null;
         var failures = new SortedDictionary<string, ErrorCode>(StringComparer.Ordinal);
-        var created = await topicService.CreateAsync(context.Sender, new() { Topics = missing.ConvertAll(TopicCreator.WithDefaults) });
+        var created = await topicService.CreateMissingAsync(context.Sender, missing);
         foreach (var result in created.Topics.Where(result => result.ErrorCode != ErrorCode.None))
             failures[result.Name] = result.ErrorCode switch
             {

@@ -16,6 +16,9 @@ public static class QueueResources
     /// <summary>The id that every AMQP client has in quotas, and with which a node creates the topic of its queue.</summary>
     public const string ClientId = "amqp";
 
+    /// <summary>Ends the name of the topic and the group of a queue, so that Kafka's applications can have the name of the queue.</summary>
+    public const string NameSuffix = "-queue";
+
     private const string RetentionKey = "retention.ms";
 
     /// <summary>The settings that keep the promises of a queue, whatever the defaults of the cluster are.</summary>
@@ -32,6 +35,15 @@ public static class QueueResources
 
     /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
     public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => QueueIdIn(image.ConfigsOf(resource));
+
+    /// <summary>The replicas of a queue's topic: those of the topology, and no fewer than any other topic gets.</summary>
+    public static int ReplicationFactorIn(MetadataImage image, NodeConfig config) =>
+        Math.Max(
+            config.DefaultReplicationFactor,
+            image.FindTopic(InternalTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
+                ? topology.Replicas.Length - topology.RemovingReplicas.Length
+                : Math.Min(config.Int(InternalTopic.AmqpTopology.ReplicationKey), image.Brokers.Count)
+        );
 
     /// <summary>INVALID_CONFIG if a client gives a new topic the id of a queue.</summary>
     internal static Fault? FaultOfCreation(IReadOnlyDictionary<string, string> values) =>

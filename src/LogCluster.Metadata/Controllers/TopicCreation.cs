@@ -96,7 +96,16 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         if (!validateOnly)
-            _records.AddRange([new TopicRecord { Name = topic.Name, TopicId = id }, .. settings, .. partitions]);
+            _records.AddRange([
+                new TopicRecord
+                {
+                    Name = topic.Name,
+                    TopicId = id,
+                    IsPlaceholder = topic.IsPlaceholder,
+                },
+                .. settings,
+                .. partitions,
+            ]);
         return Accept(topic, id, placement);
     }
 

@@ -89,6 +89,9 @@ public sealed record MetadataImage
 /// <summary>A topic and its partitions by number. Immutable.</summary>
 public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<int, PartitionImage> Partitions)
 {
+    /// <summary>It was created automatically with the name of an AMQP queue's topic. That queue may adopt it while it is unused.</summary>
+    public bool IsPlaceholder { get; init; }
+
     /// <summary>True for a topic in which the cluster stores its own state.</summary>
     public bool IsInternal => IsNameOfInternal(Name);
 

@@ -71,7 +71,7 @@ public sealed class MetadataImageBuilder
             foreach (var (id, partitions) in _openTopics)
             {
                 var name = _image.TopicNamesById[id];
-                topics[name] = new TopicImage(name, id, partitions.ToImmutable());
+                topics[name] = topics[name] with { Partitions = partitions.ToImmutable() };
             }
 
             _image = _image with { Topics = topics.ToImmutable() };
@@ -92,6 +92,9 @@ public sealed class MetadataImageBuilder
                     Topics = _image.Topics.SetItem(
                         topic.Name,
                         new TopicImage(topic.Name, topic.TopicId, ImmutableSortedDictionary<int, PartitionImage>.Empty)
+                        {
+                            IsPlaceholder = topic.IsPlaceholder,
+                        }
                     ),
                     TopicNamesById = _image.TopicNamesById.SetItem(topic.TopicId, topic.Name),
                 };

@@ -23,7 +23,12 @@ public static class MetadataImageRecords
             yield return Controller(controller);
         foreach (var topic in image.Topics.Values)
         {
-            yield return new TopicRecord { Name = topic.Name, TopicId = topic.Id };
+            yield return new TopicRecord
+            {
+                Name = topic.Name,
+                TopicId = topic.Id,
+                IsPlaceholder = topic.IsPlaceholder,
+            };
             foreach (var (index, partition) in topic.Partitions)
                 yield return Partition(topic.Id, index, partition);
         }

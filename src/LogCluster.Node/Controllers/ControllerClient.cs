@@ -39,7 +39,7 @@ public sealed class ControllerClient(
         );
 
     /// <summary>Creates topics in this broker's own name.</summary>
-    internal Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
+    public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(
             request,
             response => First(response.Topics, topic => topic.ErrorCode),

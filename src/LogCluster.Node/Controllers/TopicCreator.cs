@@ -25,6 +25,24 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
             ReplicationFactor = -1,
         };
 
+    /// <summary>
+    /// A topic that a client has only asked for. It may be the reader of an AMQP queue that is not declared yet, so a topic with such a
+    /// name gets the partition and the replicas that the queue needs to adopt it.
+    /// </summary>
+    internal CreateTopicsRequest.CreatableTopic PlanMissing(string name)
+    {
+        var (topic, image) = (WithDefaults(name), metadata.Current);
+        var hasAmqp = config.AmqpListeners is [_, ..] || image.FindTopic(InternalTopic.AmqpTopology.Name) is not null;
+        if (!hasAmqp || !name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
+            return topic;
+        // An application of Kafka must not wait for a broker that only a queue needs.
+        var replicas = Math.Min(QueueResources.ReplicationFactorIn(image, config), image.Brokers.Values.Count(broker => !broker.IsFenced));
+        topic.NumPartitions = 1;
+        topic.ReplicationFactor = (short)Math.Max(replicas, config.DefaultReplicationFactor);
+        topic.IsPlaceholder = true;
+        return topic;
+    }
+
     /// <summary>Creates an internal topic in this broker's own name.</summary>
     internal Task<CreateTopicsResponse> CreateAsync(InternalTopic kind) =>
         controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));

@@ -46,6 +46,10 @@ public sealed class TopicService(
         return response;
     }
 
+    /// <summary>Creates the topics that a client has only asked for, as <c>auto.create.topics.enable</c> allows.</summary>
+    public Task<CreateTopicsResponse> CreateMissingAsync(Sender sender, List<string> names) =>
+        CreateAsync(sender, new() { Topics = names.ConvertAll(creator.PlanMissing) });
+
     /// <summary>
     /// Completes when this node has closed the logs. Otherwise it could acknowledge records for a new topic of the same name, and delete
     /// them with the old one. The parameters are those of <see cref="CreateAsync"/>.

@@ -49,7 +49,7 @@ internal sealed class QueueOperations(ClientSession session)
     public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty)
     {
         var queue = session.Topology.FindQueue(session.VirtualHost, name);
-        var resource = queue is null ? session.ResourceOf(name) : Resource.Topic(queue.Record.Resource);
+        var resource = queue is null ? session.ResourceOf(name) : Resource.Topic(queue.AclName);
         session.Rights.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, resource);
         if (queue is null)
             return 0;
@@ -138,29 +138,48 @@ internal sealed class QueueOperations(ClientSession session)
             );
         if (request.Exclusive)
             session.ExclusiveQueues.Add(name);
-        var result = await session.ChangeAsync(Plan(name, request, session.ResourceOf(name)));
+        var hasSuffix = !IsInMemory(request) && await MayAddSuffixAsync();
+        var result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: false)));
         if (result.NameCollides)
-            result = await session.ChangeAsync(Plan(name, request, session.ResourceOf(name, mustHash: true)));
+            result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: true)));
         result.ThrowIfRefused();
         session.Rights.Audit($"declared {described}");
+
+        string ResourceOf(bool mustHash) =>
+            hasSuffix
+                ? ResourceNames.OfQueue(session.VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash)
+                : session.ResourceOf(name, mustHash).Name;
+    }
+
+    private static bool IsTemporary(QueueRequest request) => request.Exclusive || (request.AutoDelete && !request.Durable);
+
+    private static bool IsInMemory(QueueRequest request) => IsTemporary(request) && new QueueArguments(request.Arguments).Topic is null;
+
+    /// <summary>A broker of release 0.9.0 would apply the ACLs of the name with the suffix, and so miss rights and denials.</summary>
+    private async Task<bool> MayAddSuffixAsync()
+    {
+        if (Node.Authorizer.Policy is null)
+            return true;
+        var old = await session.Waits.RetryAsync(session.Gateway.Links.TryFindFirstReleaseAsync, "the other brokers");
+        return old.Count == 0;
     }
 
     /// <summary>Decides where a new queue keeps its messages, and checks the rights for that.</summary>
-    private QueueRecord Plan(string name, QueueRequest request, Resource resource)
+    private QueueRecord Plan(string name, QueueRequest request, string resource)
     {
         var image = Node.Image;
         var existing = new QueueArguments(request.Arguments).Topic;
-        var isTemporary = request.Exclusive || (request.AutoDelete && !request.Durable);
+        var isTemporary = IsTemporary(request);
         session.DependsOnNode |= isTemporary;
         var record = new QueueRecord
         {
             VirtualHost = session.VirtualHost,
             Name = name,
-            Resource = resource.Name,
+            Resource = resource,
             IsDurable = request.Durable && !request.Exclusive,
             IsAutoDelete = request.AutoDelete,
             Arguments = request.Arguments.Bytes,
-            Topic = existing ?? (isTemporary ? "" : resource.Name),
+            Topic = existing ?? (isTemporary ? "" : resource),
             OwnsTopic = existing is null && !isTemporary,
             Node = isTemporary ? Node.Self.Value : -1,
             Incarnation = image.Brokers.GetValueOrDefault(Node.Self)?.IncarnationId ?? default,
@@ -170,9 +189,9 @@ internal sealed class QueueOperations(ClientSession session)
             Creator = $"{session.Connection.Caller}",
         };
         var queue = new AmqpQueue(record);
-        session.Rights.Require(queue, AclOperation.Create, resource);
+        session.Rights.Require(queue, AclOperation.Create, Resource.Topic(queue.AclName));
         if (!queue.IsInMemory)
-            session.Rights.Require(queue, AclOperation.Read, Resource.Group(resource.Name));
+            session.Rights.Require(queue, AclOperation.Read, Resource.Group(queue.AclName));
         RequireDeadLettering(queue);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;

@@ -39,7 +39,7 @@ internal sealed class SessionRights(AmqpContext node, Caller caller)
     {
         Require(queue, AclOperation.Read, queue.Guarded);
         if (!queue.IsInMemory)
-            Require(queue, AclOperation.Read, Resource.Group(queue.Record.Resource));
+            Require(queue, AclOperation.Read, Resource.Group(queue.AclName));
     }
 
     public AmqpException Refusal(object subject, AclOperation operation, Resource resource) =>

@@ -54,6 +54,26 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <inheritdoc cref="PeerLink.RunsKafka"/>
     public bool RunsKafka(NodeId broker) => broker != node.Self && PeerOf(broker).RunsKafka;
 
+    /// <summary>The live brokers that run release 0.9.0. Null if one does not say which program it runs.</summary>
+    public async Task<List<NodeId>?> TryFindFirstReleaseAsync()
+    {
+        var found = new List<NodeId>();
+        try
+        {
+            foreach (var broker in node.Image.Brokers.Keys.Where(broker => broker != node.Self && node.IsLive(broker)))
+            {
+                if (await PeerOf(broker).RunsFirstReleaseAsync())
+                    found.Add(broker);
+            }
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+
+        return found;
+    }
+
     /// <summary>Ends the calls that wait.</summary>
     public void Stop() => EndCalls(_ => true);
 

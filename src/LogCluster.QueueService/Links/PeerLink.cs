@@ -40,6 +40,9 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private long _kafkaEpoch = -1;
     private long _logClusterEpoch = -1;
 
+    /// <summary>The peer has stated its version at that registration, which release 0.9.0 does not.</summary>
+    private volatile bool _statesVersion;
+
     /// <summary>False until a message for the peer has made this node ask.</summary>
     public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
 
@@ -47,6 +50,9 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
 
     /// <summary>A peer that has sent something may wait for a lost message, so even an empty frame must tell it of the break.</summary>
     private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
+
+    /// <summary>Whether the peer runs release 0.9.0. Throws <see cref="IOException"/> if it does not say.</summary>
+    public async Task<bool> RunsFirstReleaseAsync() => await RunsLogClusterAsync() && !_statesVersion;
 
     public void Send(LinkFrame.Entry entry)
     {
@@ -155,13 +161,14 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private async ValueTask<bool> RunsLogClusterAsync()
     {
         var epoch = PeerEpoch ?? throw new IOException($"Broker {peer} is not registered.");
-        if (epoch == _logClusterEpoch || epoch == _kafkaEpoch)
+        if (epoch == Volatile.Read(ref _logClusterEpoch) || epoch == _kafkaEpoch)
             return epoch == _logClusterEpoch;
         using var response = await router.SendAsync(peer, NodeSoftware.NewRequest(), NodeSoftware.RequestVersion);
         var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not say which program it runs.");
         if (!program.IsKafka)
         {
-            _logClusterEpoch = epoch;
+            _statesVersion = response.Body.LogClusterVersion.Length > 0;
+            Volatile.Write(ref _logClusterEpoch, epoch);
             return true;
         }
 

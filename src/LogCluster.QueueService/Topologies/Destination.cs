@@ -80,7 +80,10 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public override string Declarer => record.Owner;
 
-    public override Resource Guarded => Resource.Topic(IsInMemory ? record.Resource : record.Topic);
+    /// <summary>The name of the topic and the group whose ACLs count for it. Those that store it may have another name.</summary>
+    public string AclName { get; } = ResourceNames.InAcls(record);
+
+    public override Resource Guarded => Resource.Topic(IsInMemory || record.OwnsTopic ? AclName : record.Topic);
 
     public override long MemoryBytes => base.MemoryBytes + 3_000;
 

@@ -6,6 +6,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Groups;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
@@ -61,7 +62,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var states = ConfigResource.Topic(InternalTopic.ShareState.Name);
         if (node.Image.FindTopic(states.Name) is null || node.Image.ConfigsOf(states).ContainsKey(FlushKey))
             return true;
-        return !(await AlterAsync(states, FlushKey, "group")).IsRetriable();
+        return !(await ConfigureAsync(states, [(FlushKey, "group")])).IsRetriable();
     }
 
     public async Task<bool> TryDeleteAsync(AmqpQueue queue)
@@ -133,12 +134,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private async Task<ChangeResult?> TryCreateTopicAsync(AmqpQueue queue, CreateTopicsRequest.CreatableTopic topic)
     {
         bool IsOwn() => OwnTopics(queue).Exists(own => own.Name == topic.Name);
-        if (node.Image.FindTopic(topic.Name) is not null)
-            return IsOwn()
-                ? new()
-                : Refusal($"the topic '{topic.Name}' exists; to read it as a queue, declare one with the argument x-topic");
-        var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
-        var created = (await node.Topics.CreateAsync(sender, new() { Topics = [topic] })).Topics[0];
+        if (node.Image.FindTopic(topic.Name) is { } existing)
+            return IsOwn() ? new() : await TryAdoptAsync(queue, existing, topic);
+        var created = (await CreateTopicAsync(queue, new() { Topics = [topic] })).Topics[0];
         // The brokers are enough, but one takes no replicas for now. A client would take 406 for its own mistake.
         if (created.ErrorCode == ErrorCode.InvalidReplicationFactor && node.Image.Brokers.Count >= topic.ReplicationFactor)
         {
@@ -149,22 +147,52 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return created.ErrorCode switch
         {
             ErrorCode.None or ErrorCode.TopicAlreadyExists => IsOwn() ? new() : null,
-            ErrorCode.InvalidTopicException => new()
-            {
-                Refusal = (short)ReplyCode.PreconditionFailed,
-                Text = $"{created.ErrorMessage}",
-                NameCollides = true,
-            },
+            ErrorCode.InvalidTopicException => Collision($"{created.ErrorMessage}"),
             var error => Outcome(error, $"the topic of {queue} cannot be created: {created.ErrorMessage}"),
         };
     }
 
+    /// <summary>
+    /// The topic counts in the quota of the queue's creator. But its rights may name only the queue: the gateway has checked those, and
+    /// this node then asks in its own name.
+    /// </summary>
+    private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
+    {
+        var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
+        var access = node.Authorizer.AccessOf(sender);
+        return
+            queue.AclName == queue.Record.Topic
+            || access.Allows(AclOperation.Create, Resource.Cluster)
+            || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))
+            ? node.Topics.CreateAsync(sender, request)
+            : node.Controller.CreateTopicsAsync(request);
+    }
+
+    /// <summary>
+    /// Takes over a placeholder that has no settings and no records. The topic is not replaced, so its readers go on, and a record
+    /// that comes at this moment is a message of the queue.
+    /// </summary>
+    private async Task<ChangeResult?> TryAdoptAsync(AmqpQueue queue, TopicImage existing, CreateTopicsRequest.CreatableTopic wanted)
+    {
+        var (resource, partition) = (ConfigResource.Topic(existing.Name), new TopicPartition(existing.Name, 0));
+        var taken = Collision($"the topic '{existing.Name}' exists; to read it as a queue, declare one with the argument x-topic");
+        if (
+            existing is not { IsPlaceholder: true, Partitions.Count: 1 }
+            || existing.Partitions[0].Replicas.Length < wanted.ReplicationFactor
+            || !node.Image.ConfigsOf(resource).IsEmpty
+        )
+            return taken;
+        if (!(await new EndOffsets(node.Partitions, router).FindAsync([partition])).TryGetValue(partition, out var offsets))
+            return null;
+        if (offsets.End > 0)
+            return taken;
+        var error = await ConfigureAsync(resource, wanted.Configs.Select(setting => (setting.Name, setting.Value)));
+        return error == ErrorCode.None && FindOwnTopic(queue) is null ? null : Outcome(error, $"the topic of {queue} cannot be configured");
+    }
+
     private CreateTopicsRequest.CreatableTopic TopicFor(AmqpQueue queue)
     {
-        var replicas = node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
-            ? topology.Replicas.Length - topology.RemovingReplicas.Length
-            : 1;
-        replicas = Math.Max(replicas, node.Config.DefaultReplicationFactor);
+        var replicas = QueueResources.ReplicationFactorIn(node.Image, node.Config);
         (string Key, string Value)[] settings =
         [
             (QueueResources.IdKey, $"{queue.Id}"),
@@ -199,27 +227,23 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private List<TopicImage> OwnTopics(AmqpQueue queue) =>
         [.. new[] { queue.IsDelayQueue ? queue.FindWriteTopic(node.Image) : null, FindOwnTopic(queue) }.OfType<TopicImage>()];
 
-    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => AlterAsync(GroupOf(queue), QueueResources.IdKey, id);
+    private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => ConfigureAsync(GroupOf(queue), [(QueueResources.IdKey, id)]);
 
-    /// <param name="value">Null removes the setting.</param>
-    private async Task<ErrorCode> AlterAsync(ConfigResource resource, string key, string? value)
+    /// <summary>A null value removes its key.</summary>
+    private async Task<ErrorCode> ConfigureAsync(ConfigResource resource, IEnumerable<(string Key, string? Value)> settings)
     {
         const sbyte Set = 0;
         const sbyte Delete = 1;
-        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
-        {
-            ResourceType = resource.Type,
-            ResourceName = resource.Name,
-            Configs =
-            [
+        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = resource.Type, ResourceName = resource.Name };
+        foreach (var (key, value) in settings)
+            change.Configs.Add(
                 new()
                 {
                     Name = key,
                     ConfigOperation = value is null ? Delete : Set,
                     Value = value,
-                },
-            ],
-        };
+                }
+            );
         return (await node.Controller.AlterConfigsAsync(new() { Resources = [change] })).Responses[0].ErrorCode;
     }
 
@@ -242,7 +266,17 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         : error.IsRetriable() ? null
         : Refusal($"{failure} ({error})");
 
-    private static ChangeResult GroupExists(string id) => Refusal($"the group '{id}' exists and is not this queue's; choose another name");
+    private static ChangeResult GroupExists(string id) =>
+        Collision($"the group '{id}' exists and is not this queue's; choose another name");
+
+    /// <summary>The gateway tries once more, with a hash in the name.</summary>
+    private static ChangeResult Collision(string text) =>
+        new()
+        {
+            Refusal = (short)ReplyCode.PreconditionFailed,
+            Text = text,
+            NameCollides = true,
+        };
 
     private static ChangeResult Refusal(string text) => TopologyMachine.Refusal(ReplyCode.PreconditionFailed, text);
 }

@@ -1,12 +1,14 @@
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// Maps the names of queues and exchanges to those of topics and groups, which ACLs name too. A legal name stays, behind the prefix of its
-/// virtual host. Any other is made legal and gets a hash. No name reaches an internal topic or the prefix of another virtual host.
+/// virtual host. Any other is made legal and gets a hash. No name reaches an internal topic or the prefix of another virtual host. The
+/// topic and the group of a queue also have a suffix, unless release 0.9.0 has named them.
 /// </summary>
 internal static class ResourceNames
 {
@@ -26,6 +28,29 @@ internal static class ResourceNames
         var isLegal = !mustHash && TopicNames.FaultOf(prefix + name) is null;
         var resource = prefix + (isLegal ? name : Hashed(name, StemLengthMax, IsOfTopic));
         return BelongsTo(virtualHost, resource, virtualHosts) ? resource : EscapePrefix + Hashed(name, StemLengthMax, IsOfTopic);
+    }
+
+    /// <summary>The topic and the group of a new queue. The suffix has no dot, so it leads into the prefix of no virtual host.</summary>
+    public static string OfQueue(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash)
+    {
+        var resource = Of(virtualHost, name, virtualHosts, mustHash) + QueueResources.NameSuffix;
+        return TopicNames.FaultOf(resource) is null
+            ? resource
+            : Of(virtualHost, name, virtualHosts, mustHash: true) + QueueResources.NameSuffix;
+    }
+
+    /// <summary>
+    /// The name that a queue has in ACLs: it lacks what <see cref="OfQueue"/> has added. It is derived and not stored, because release
+    /// 0.9.0 drops the fields that it does not know when it rewrites a record.
+    /// </summary>
+    public static string InAcls(QueueRecord queue)
+    {
+        var (prefix, resource) = (PrefixOf(queue.VirtualHost), queue.Resource);
+        var plain = prefix + queue.Name;
+        if (resource == plain || !resource.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
+            return resource;
+        var stem = resource[..^QueueResources.NameSuffix.Length];
+        return TopicNames.FaultOf(plain) is null && stem == prefix + Hashed(queue.Name, StemLengthMax, IsOfTopic) ? plain : stem;
     }
 
     /// <summary>Whether the queues of a virtual host may use this topic.</summary>

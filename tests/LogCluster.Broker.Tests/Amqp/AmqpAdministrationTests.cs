@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Tests.Amqp;
 /// <summary>Kafka's administration on the queue jobs, which has two messages.</summary>
 public sealed class AmqpAdministrationTests : IDisposable
 {
-    private const string Jobs = "jobs";
+    private const string Jobs = "jobs-queue";
     private const string IdKey = "amqp.queue.id";
     private const sbyte Topic = ConfigResource.TopicType;
     private const sbyte Group = ConfigResource.GroupType;

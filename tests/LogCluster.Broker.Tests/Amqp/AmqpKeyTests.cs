@@ -27,7 +27,7 @@ public sealed class AmqpKeyTests
         {
             await channel.DeclareAsync("first", new() { ["x-topic"] = "free" });
             await channel.DeclareAsync("owned");
-            Assert.Equal(406, await channel.DeclareAsync("second", new() { ["x-topic"] = "owned" }).RefusalAsync());
+            Assert.Equal(406, await channel.DeclareAsync("second", new() { ["x-topic"] = "owned-queue" }).RefusalAsync());
         });
     }
 }

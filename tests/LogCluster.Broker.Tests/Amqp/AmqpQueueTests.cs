@@ -187,5 +187,5 @@ public sealed class AmqpQueueTests : IDisposable
             Assert.Equal([left], await observer.DrainAsync("jobs"));
         });
 
-    private PartitionLog? LogOf(string topic) => _broker.Node.Replicas!.Partitions.Find(topic, 0)?.Log;
+    private PartitionLog? LogOf(string queue) => _broker.Node.Replicas!.Partitions.Find($"{queue}-queue", 0)?.Log;
 }

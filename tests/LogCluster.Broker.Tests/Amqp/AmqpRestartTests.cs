@@ -94,7 +94,7 @@ public sealed class AmqpRestartTests
     {
         using var cluster = AmqpNodes.Three();
         cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
-        var leader = cluster.Image.FindTopic("jobs")!.Partitions[0].Leader.Value;
+        var leader = cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
         cluster.RunAmqp((leader % 3) + 1, async channel =>
         {
             await channel.FillAsync("jobs", "a", "b");

@@ -45,7 +45,7 @@ public sealed class AmqpNodeTests
             await first.DeclareAsync("orders");
         await BrokerCluster.InSyncAsync(nodes.Nodes[0]);
         using var admin = StockClient.Admin(nodes.Nodes[0].Bootstrap);
-        var leader = admin.GetMetadata("orders", Wait.Patience).Topics[0].Partitions[0].Leader;
+        var leader = admin.GetMetadata("orders-queue", Wait.Patience).Topics[0].Partitions[0].Leader;
         await using var doomed = await AmqpClient.ConnectAsync(nodes.UriOf(leader));
         await using var publisher = await AmqpClient.ConnectAsync(nodes.UriOf((leader % 3) + 1));
         await using var consumer = await AmqpClient.ConnectAsync(nodes.UriOf(((leader + 1) % 3) + 1));
@@ -64,7 +64,7 @@ public sealed class AmqpNodeTests
         Assert.Equal(texts, (await consumer.ReceiveUntilAsync(texts[^1])).Except(["held"]));
         var repeated = consumer.Received.GroupBy(message => message.Text).SelectMany(copies => copies.Skip(1));
         Assert.All(repeated, message => Assert.True(message.Delivery.Redelivered));
-        Assert.Equal(["held", .. texts], StockClient.Values(nodes.Nodes[leader % 3].Bootstrap, "orders", texts.Length + 1));
+        Assert.Equal(["held", .. texts], StockClient.Values(nodes.Nodes[leader % 3].Bootstrap, "orders-queue", texts.Length + 1));
     }
 
     [Fact]

@@ -17,12 +17,12 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         await client.PublishAsync("orders", "next");
         await HoldOneAsync(client, "orders");
 
-        await UntilAsync("orders 1 1 1 shop.orders", "amqp queues --vhost shop", "queue", "ready", "unacked", "consumers", "topic");
+        await UntilAsync("orders 1 1 1 shop.orders-queue", "amqp queues --vhost shop", "queue", "ready", "unacked", "consumers", "topic");
         await UntilAsync("orders; order.*", "amqp bindings --vhost shop", "key");
         await UntilAsync("orders 1", "amqp consumers --vhost shop", "queue", "prefetch");
         await UntilAsync("till", "amqp connections --vhost shop", "client");
         await UntilAsync("held; next", "amqp peek orders --vhost shop", "value");
-        await UntilAsync("1", "search shop.orders --text next", "offset");
+        await UntilAsync("1", "search shop.orders-queue --text next", "offset");
         Assert.False((await client.Channel.BasicGetAsync("orders", autoAck: true))!.Redelivered);
         await Wait.UntilAsync(async () =>
         {
@@ -42,7 +42,7 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
 
         await client.PublishAsync("jobs", "never done");
         await client.PublishAsync("pause", "later");
-        await UntilAsync("jobs Stuck; pause Waiting", "groups diagnose jobs pause", "group", "verdict");
+        await UntilAsync("jobs-queue Stuck; pause-queue Waiting", "groups diagnose jobs pause", "group", "verdict");
         await client.Channel.BasicCancelAsync(consumer);
         await Wait.ForAsync(() => ReadAsync("groups diagnose jobs", "verdict"), verdict => verdict is "NoMembers" or "Stopped");
     }
@@ -78,12 +78,12 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         }
 
         Assert.Contains("Rejected", await Logctl("deadletters list").OutputAsync());
-        await Logctl("deadletters redrive parked --execute").RunAsync();
-        await Logctl("deadletters redrive parked --execute").RunAsync();
+        await Logctl("deadletters redrive parked-queue --execute").RunAsync();
+        await Logctl("deadletters redrive parked-queue --execute").RunAsync();
 
         Assert.Equal("poison", await client.GetAsync("mails"));
         Assert.Null(await client.GetAsync("mails"));
-        Assert.Matches("parked:0:1 failed.*mails:0:2 redriven", await ReadAsync("trace mails:0:1", "record", "event"));
+        Assert.Matches("parked-queue:0:1 failed.*mails-queue:0:2 redriven", await ReadAsync("trace mails-queue:0:1", "record", "event"));
     }
 
     [Fact]
@@ -106,6 +106,23 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         Assert.Contains("later later-delayed", await ReadAsync("amqp exchanges", "exchange", "topic"));
         Assert.DoesNotContain("later", await ReadAsync("amqp queues", "queue"));
         await UntilAsync("reminder", "exchanges pending later-delayed", "key");
+    }
+
+    [Fact]
+    public async Task The_name_of_a_queue_stands_for_its_group_and_topic_until_a_group_has_it()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.PublishAsync(await client.DeclareAsync("billing"), "job");
+        await StockClient.CreateAsync(node.Bootstrap, "payments");
+
+        Assert.Equal("-1", await ReadAsync("config describe topic/billing --key retention.ms", "value"));
+        Assert.Contains("AMQP queue", (await Logctl("config alter topic/billing --set retention.ms=1s").TryAsync()).Errors);
+        Assert.Contains("AMQP queue", (await Logctl("topics trim billing-queue --to latest --execute").TryAsync()).Errors);
+        await Logctl("offsets reset billing --topic billing --to latest --execute").OutputAsync();
+        Assert.Equal("billing-queue billing-queue 1", await ReadAsync("offsets list billing", "group", "topic", "offset"));
+
+        await Logctl("offsets reset billing --topic payments:0 --to latest --execute").OutputAsync();
+        Assert.Equal("billing payments 0", await ReadAsync("offsets list billing", "group", "topic", "offset"));
     }
 
     private static async Task<string> HoldOneAsync(AmqpClient client, string queue)

@@ -1,6 +1,5 @@
 using System.Text;
 using RabbitMQ.Client;
-using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Interop.Amqp;
 
@@ -21,7 +20,7 @@ public sealed class BothWorldsTests(AmqpFixture node) : IClassFixture<AmqpFixtur
         );
         Assert.Equal("tea", await client.GetAsync("orders"));
 
-        var record = await new Tool("kcat", "-b", node.Bootstrap, "-C", "-t", "orders", "-c", "1", "-f", "%k %s %h").OutputAsync();
+        var record = await new Tool("kcat", "-b", node.Bootstrap, "-C", "-t", "orders-queue", "-c", "1", "-f", "%k %s %h").OutputAsync();
 
         Assert.StartsWith("order.paid tea ", record);
         Assert.Contains("city=Oslo", record);
@@ -36,7 +35,7 @@ public sealed class BothWorldsTests(AmqpFixture node) : IClassFixture<AmqpFixtur
         using var producer = StockClient.Producer(node.Bootstrap);
 
         await producer.ProduceAsync(
-            "invoices",
+            "invoices-queue",
             new()
             {
                 Key = "customer-1",
@@ -73,15 +72,18 @@ public sealed class BothWorldsTests(AmqpFixture node) : IClassFixture<AmqpFixtur
     }
 
     [Fact]
-    public async Task A_declaration_does_not_take_over_a_topic()
+    public async Task A_queue_and_a_topic_of_one_name_stay_apart()
     {
         await StockClient.CreateAsync(node.Bootstrap, "ledger");
         await using var client = await AmqpClient.ConnectAsync(node.Uri);
 
-        var refusal = await Assert.ThrowsAsync<OperationInterruptedException>(() => client.DeclareAsync("ledger"));
+        await client.PublishAsync(await client.DeclareAsync("ledger"), "job");
+        using var producer = StockClient.Producer(node.Bootstrap);
+        await producer.ProduceAsync("ledger", new() { Value = "event" });
 
-        Assert.Equal(Constants.PreconditionFailed, refusal.ShutdownReason!.ReplyCode);
-        Assert.Contains("x-topic", refusal.Message);
+        Assert.Equal("job", await client.GetAsync("ledger"));
+        Assert.Null(await client.GetAsync("ledger"));
+        Assert.Equal(["event"], StockClient.Values(node.Bootstrap, "ledger", 1));
     }
 
     [Fact]
@@ -98,6 +100,6 @@ public sealed class BothWorldsTests(AmqpFixture node) : IClassFixture<AmqpFixtur
         Assert.Null(await root.GetAsync("carts"));
         Assert.Null(await root.GetAsync("shop.carts"));
         Assert.Equal("tea", await shop.GetAsync("carts"));
-        Assert.Equal(["tea"], StockClient.Values(node.Bootstrap, "shop.carts", 1));
+        Assert.Equal(["tea"], StockClient.Values(node.Bootstrap, "shop.carts-queue", 1));
     }
 }

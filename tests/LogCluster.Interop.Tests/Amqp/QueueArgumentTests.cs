@@ -135,7 +135,7 @@ public sealed class QueueArgumentTests(AmqpFixture node) : IClassFixture<AmqpFix
     {
         await _client.DeclareAsync("fresh", new() { ["x-message-ttl"] = 3_600_000 });
         using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = node.Bootstrap }).Build();
-        await producer.ProduceAsync("fresh", new() { Value = "old", Timestamp = new(DateTime.UtcNow.AddDays(-1)) });
+        await producer.ProduceAsync("fresh-queue", new() { Value = "old", Timestamp = new(DateTime.UtcNow.AddDays(-1)) });
         Assert.Equal("old", await _client.GetAsync("fresh"));
     }
 
@@ -143,7 +143,7 @@ public sealed class QueueArgumentTests(AmqpFixture node) : IClassFixture<AmqpFix
     public async Task An_operator_can_hold_a_queue_but_not_take_it_apart()
     {
         await _client.PublishAsync(await _client.DeclareAsync("held"), "job");
-        Assert.Contains("has one partition", (await Logctl("topics alter held --partitions 2").TryAsync()).Errors);
+        Assert.Contains("has one partition", (await Logctl("topics alter held-queue --partitions 2").TryAsync()).Errors);
         Assert.Matches("NON_EMPTY_GROUP|members", (await Logctl("groups delete held --execute").TryAsync()).Errors);
         await Logctl("groups hold held").OutputAsync();
         await _client.ConsumeAsync("held");

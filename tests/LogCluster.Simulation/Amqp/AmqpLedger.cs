@@ -20,7 +20,7 @@ internal sealed class AmqpLedger(SimulatedWorld world, string queue)
 
     public string Queue { get; } = queue;
 
-    public string Topic { get; init; } = queue;
+    public string Topic { get; init; } = $"{queue}-queue";
 
     /// <summary>It has one consumer, which requeues only by leaving.</summary>
     public bool IsOrdered { get; init; }

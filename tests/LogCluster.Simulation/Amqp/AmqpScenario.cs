@@ -36,7 +36,7 @@ public static class AmqpScenario
         };
         var trims = seed % 3 == 0;
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
-        var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work" };
+        var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work-queue" };
         var rules = mistake is null ? AmqpRules.Right : Mistakes[mistake];
         var workload = AmqpApplication.CreateCluster(world, new() { Amqp = rules }, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>

@@ -48,6 +48,8 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             ReferenceEquals(Error, Console.Error) ? awaited => Errors.WriteLine($"Waiting for {SafeText.Escape(awaited)}") : null
         );
 
+    public QueueNames Queues => field ??= new(Admin);
+
     /// <summary>A client on the real network and clock. The caller disposes it.</summary>
     public static AdminClient Connect(ClusterTarget target, TimeSpan timeout, Action<string>? onWait = null) =>
         new(AccessTo(target, timeout), onWait);

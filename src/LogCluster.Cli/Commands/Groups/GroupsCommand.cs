@@ -121,10 +121,11 @@ internal static class GroupsDescribeCommand
             watch,
         }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
             {
+                var groups = await context.Queues.GroupsAsync(context.Get(names));
                 if (context.Get(members))
-                    ShowMembers(context, await context.Admin.Groups.DescribeManyAsync(context.Get(names), context.Cancellation));
+                    ShowMembers(context, await context.Admin.Groups.DescribeManyAsync(groups, context.Cancellation));
                 else
-                    await ShowPartitionsAsync(context, context.Get(names));
+                    await ShowPartitionsAsync(context, groups);
             }));
     }
 
@@ -288,7 +289,7 @@ internal static class GroupsDeleteCommand
         }.WithChange(common, async context =>
         {
             var groups = new List<GroupDescription>();
-            foreach (var name in context.Get(names))
+            foreach (var name in await context.Queues.GroupsAsync(context.Get(names)))
                 groups.Add(await context.Admin.Groups.DescribeAsync(name));
             groups.ForEach(group => group.RequireInactive());
             using (var rows = context.Rows("group", "committedPartitions", "action"))
@@ -329,9 +330,9 @@ internal static class GroupsHoldCommand
             command.Options.Add(uncommitted);
         return command.WithChange(common, async context =>
         {
-            var group = context.Get(name);
-            var hold = new GroupHold(context.Admin, group);
             var position = context.Get(uncommitted) is { } typed ? TypedPosition.Parse(uncommitted.Name, typed) : null;
+            var group = await context.Queues.GroupAsync(context.Get(name));
+            var hold = new GroupHold(context.Admin, group);
             var plan = await hold.PlanAsync(isHeld: verb == "hold", position);
             context.Warn(plan.Warnings);
             if (context.OnlyPreviews($"{verb} group {group}"))

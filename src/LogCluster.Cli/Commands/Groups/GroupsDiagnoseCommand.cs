@@ -36,7 +36,10 @@ internal static class GroupsDiagnoseCommand
             TimeSpan? observation = context.Get(observe) is { } text
                 ? Units.ParseDuration(text) ?? throw new WrongCommandLineException($"--observe {text}: use a duration such as 30s or 5m.")
                 : null;
-            var groups = await context.Admin.Groups.DescribeManyAsync(context.Get(names), context.Cancellation);
+            var groups = await context.Admin.Groups.DescribeManyAsync(
+                await context.Queues.GroupsAsync(context.Get(names)),
+                context.Cancellation
+            );
             var diagnosed = await new GroupDiagnosis(context.Admin, context.Cancellation).RunAsync(groups, observation);
             if (context.Get(partitions))
                 ShowEvidence(context, diagnosed, int.MaxValue);

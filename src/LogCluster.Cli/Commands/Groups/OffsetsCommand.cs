@@ -48,8 +48,11 @@ internal static class OffsetsListCommand
             topics,
         }.WithAction(common, async context =>
         {
-            var selected = TopicSelection.Parse(context.Get(topics) ?? []);
-            var described = await context.Admin.Groups.DescribeManyAsync(context.Get(groups), context.Cancellation);
+            var selected = await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(topics) ?? []));
+            var described = await context.Admin.Groups.DescribeManyAsync(
+                await context.Queues.GroupsAsync(context.Get(groups)),
+                context.Cancellation
+            );
             var found = described.Select(group => group.Group).Zip(await context.Admin.Commits.OfAsync(described));
 
             using var rows = context.List("No committed offsets.", "group", "topic", "partition", "offset");
@@ -78,7 +81,9 @@ internal static class OffsetsDescribeCommand
             watch,
         }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
             {
-                var group = (await context.Admin.Groups.DescribeManyAsync([context.Get(name)], context.Cancellation))[0];
+                var group = (
+                    await context.Admin.Groups.DescribeManyAsync([await context.Queues.GroupAsync(context.Get(name))], context.Cancellation)
+                )[0];
                 var offsets = (await context.Admin.Commits.OfAsync([group]))[0];
                 using var rows = context.List(
                     "No committed offsets.",
@@ -131,8 +136,8 @@ internal static class OffsetsDeleteCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var selected = TopicSelection.Parse(context.Get(topics) ?? []);
-            var deletion = new OffsetDeletion(context.Admin, context.Get(name));
+            var selected = await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(topics) ?? []));
+            var deletion = new OffsetDeletion(context.Admin, await context.Queues.GroupAsync(context.Get(name)));
             var plan = await deletion.PlanAsync(id => TopicSelection.Contains(selected, id));
             if (context.Get(execute))
                 await deletion.ApplyAsync(plan);

@@ -67,7 +67,7 @@ internal static class OffsetsExportCommand
             name,
         }.WithAction(common, async context =>
         {
-            var offsets = await context.Admin.Commits.FetchAsync(context.Get(name), isStable: true);
+            var offsets = await context.Admin.Commits.FetchAsync(await context.Queues.GroupAsync(context.Get(name)), isStable: true);
             if (offsets.Count == 0)
                 throw new LogctlException($"Group {context.Get(name)} has no committed offsets.");
             using var rows = RowWriter.Create(

@@ -22,9 +22,11 @@ internal static class OffsetsHistoryCommand
             count,
         }.WithAction(common, async context =>
         {
-            var (changes, hasCommits) = await new OffsetHistory(context.Admin, context.Get(name), context.Cancellation).ReadAsync(
-                context.Get(count)
-            );
+            var (changes, hasCommits) = await new OffsetHistory(
+                context.Admin,
+                await context.Queues.GroupAsync(context.Get(name)),
+                context.Cancellation
+            ).ReadAsync(context.Get(count));
             if (!hasCommits)
                 await CommandContext.Errors.WriteLineAsync(
                     "Only resets and deletions: commits need the permission to read __consumer_offsets."
@@ -79,7 +81,7 @@ internal static class OffsetsUndoCommand
             execute,
         }.WithChange(common, async context =>
         {
-            var undo = new OffsetUndo(context.Admin, context.Get(name));
+            var undo = new OffsetUndo(context.Admin, await context.Queues.GroupAsync(context.Get(name)));
             var plan = await undo.PlanAsync(expectedTimeMs: null, context.Cancellation);
             if (context.Get(execute) && !context.Get(evenIfMoved) && plan.Offsets.Warnings.Contains(new PlanWarning.MovedSinceChange()))
                 throw new LogctlException(

@@ -42,8 +42,14 @@ internal static class OffsetsLagCommand
 
     private static async Task ShowAsync(CommandContext context, string[] names, string[] topics, bool isTotal, LagTrend? trend)
     {
-        var selected = topics is [] ? null : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics));
-        var (found, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation, selected is null ? null : selected.Contains);
+        var selected = topics is []
+            ? null
+            : await TopicSelection.ResolveAsync(context.Admin, await context.Queues.SelectAsync(TopicSelection.Parse(topics)));
+        var (found, gaps) = await context.Admin.Lag.ReportAsync(
+            await context.Queues.GroupsAsync(names),
+            context.Cancellation,
+            selected is null ? null : selected.Contains
+        );
         var lags = found
             .OrderByDescending(group =>
                 group.Partitions.Any(lag => lag.IsBeyondEnd) ? long.MaxValue : PartitionLag.TotalOf(group.Partitions) ?? long.MaxValue

@@ -29,8 +29,11 @@ internal static class OffsetsPeekCommand
         return command.WithAction(common, async context =>
         {
             print.CheckFormat(context);
-            var selected = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(topics) ?? []));
-            var position = new GroupPosition(context.Admin, context.Get(name), context.Cancellation);
+            var selected = await TopicSelection.ResolveAsync(
+                context.Admin,
+                await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(topics) ?? []))
+            );
+            var position = new GroupPosition(context.Admin, await context.Queues.GroupAsync(context.Get(name)), context.Cancellation);
             using var printer = print.CreatePrinter(context);
             await ConsumeCommand.PrintAsync(
                 position.PeekAsync(id => selected.Count == 0 || selected.Contains(id), context.Get(count)),
@@ -72,15 +75,16 @@ internal static class OffsetsSkipCommand
             execute,
         }.WithChange(common, async context =>
         {
-            if ((await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse([context.Get(partition)]))).ToList() is not [var id])
+            var selected = await context.Queues.SelectAsync(TopicSelection.Parse([context.Get(partition)]));
+            if ((await TopicSelection.ResolveAsync(context.Admin, selected)).ToList() is not [var id])
                 throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
-            var skip = new RecordSkip(context.Admin, context.Get(name));
+            var skip = new RecordSkip(context.Admin, await context.Queues.GroupAsync(context.Get(name)));
             var plan = await skip.PlanAsync(id, context.Get(offset), context.Get(deadLetters), context.Cancellation);
             if (context.Get(execute))
                 await skip.ApplyAsync(plan);
             var action = ExecuteOption.Action(context, execute, plan.DeadLetters is null ? "skip" : $"skip into {plan.DeadLetters.Name}");
             using (var rows = context.Rows("group", "record", "key", "value", "action"))
-                rows.Write(context.Get(name), plan.Record.Address, Shorten(plan.Record.Key), Shorten(plan.Record.Value), action);
+                rows.Write(plan.Offsets.Group, plan.Record.Address, Shorten(plan.Record.Key), Shorten(plan.Record.Value), action);
             ExecuteOption.Remind(context, execute, plan.Offsets.Warnings);
         });
 

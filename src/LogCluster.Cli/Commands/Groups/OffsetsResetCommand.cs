@@ -53,8 +53,12 @@ internal static class OffsetsResetCommand
             if (position is OffsetPosition.Since since)
                 await CommandContext.Errors.WriteLineAsync($"--to {context.Get(to)} means {TimeText.ToIso(since.TimestampMs)}.");
             var offsets = context.Get(file) is { } path ? OffsetAssignments.ReadFile(path) : null;
-            var partitions = selected.Count > 0 ? await TopicSelection.ResolveAsync(context.Admin, selected) : [];
-            await RunAsync(context, execute, context.Get(name), reset => offsets is not null ? reset.PlanAsync(offsets)
+            var partitions =
+                selected.Count > 0 ? await TopicSelection.ResolveAsync(context.Admin, await context.Queues.SelectAsync(selected)) : [];
+            var group = offsets is null
+                ? await context.Queues.GroupForAsync(context.Get(name), partitions.Select(id => id.Topic))
+                : context.Get(name);
+            await RunAsync(context, execute, group, reset => offsets is not null ? reset.PlanAsync(offsets)
                 : position is not null ? reset.PlanAsync(partitions, position)
                 : context.Get(key) is { } wantedKey ? PlanToKeyAsync(reset, partitions, wantedKey, context.Cancellation)
                 : reset.PlanShiftAsync(partitions, context.Get(shift)!.Value));

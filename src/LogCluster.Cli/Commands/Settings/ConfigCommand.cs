@@ -74,7 +74,7 @@ internal static class ConfigDescribeCommand
             documentation,
         }.WithAction(common, async context =>
         {
-            var name = ResourceArgument.Parse(context.Get(resource));
+            var name = await context.Queues.ResourceAsync(ResourceArgument.Parse(context.Get(resource)));
             var wanted = context.Get(keys) ?? [];
             var configs = await context.Admin.Configs.DescribeAsync(name, context.Get(documentation), wanted);
             if (wanted.FirstOrDefault(key => !configs.Exists(config => config.Name == key)) is { } missing)
@@ -151,7 +151,7 @@ internal static class ConfigAlterCommand
             var wanted = changes.Read(context);
             if (wanted.Count == 0)
                 throw new WrongCommandLineException("Specify a change: --set, --unset, --append or --subtract.");
-            await ConfigChangeOptions.ApplyAsync(context, name, wanted);
+            await ConfigChangeOptions.ApplyAsync(context, await context.Queues.ResourceAsync(name), wanted);
         });
     }
 }
