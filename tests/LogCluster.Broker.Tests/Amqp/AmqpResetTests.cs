@@ -134,7 +134,11 @@ public sealed class AmqpResetTests : IDisposable
 
     private void Alter(AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition change, ErrorCode expected = ErrorCode.None)
     {
-        var request = new AlterShareGroupOffsetsRequest { GroupId = _group, Topics = [new() { TopicName = _group, Partitions = [change] }] };
+        var request = new AlterShareGroupOffsetsRequest
+        {
+            GroupId = _group,
+            Topics = [new() { TopicName = _group, Partitions = [change] }],
+        };
         Assert.Equal(expected, _node.Call(request, version: 0).ErrorCode);
         _node.Wait(5);
     }
