@@ -81,6 +81,7 @@ public sealed class DeliveryMarks
             Raise(mark, record.Offset + 1 + mark.Lead);
         }
 
+        Invariant.Check(mark.Limit <= Math.Min(mark.Written, mark.Wanted));
         mark.IsAwaited |= record.Offset >= mark.Limit;
         return record.Offset < mark.Limit;
     }

@@ -264,7 +264,7 @@ public sealed class SharePartition
     public bool Fill(FillRequest request)
     {
         Invariant.Check(_lock.IsHeldByCurrentThread && _window is not null);
-        if (_feeder.Fill(_window, request) == ErrorCode.None)
+        if (_feeder.Fill(_window, request) == ErrorCode.None && !_feeder.IsStalled)
             return _feeder.HasWork(_window, request);
         // The loop tries again in each tick, and wakes the consumers when it has succeeded.
         Wake();

@@ -22,6 +22,9 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
     /// <summary>Limits the time under the lock when the log has nothing but aborted or expired records.</summary>
     private const int ScansPerCallMax = 8;
 
+    /// <summary>The last read has brought nothing, so another one at once would not either.</summary>
+    public bool IsStalled { get; private set; }
+
     /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
     public int AffordableCount(DeliveryWindow window)
     {
@@ -34,6 +37,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
     public ErrorCode Fill(DeliveryWindow window, FillRequest request)
     {
         var (error, affordable) = (ErrorCode.None, AffordableCount(window));
+        IsStalled = false;
         var isEager = request.IsForHolder || window.HasInherited;
         window.Capacity = isEager ? affordable : Math.Min(affordable, ReadAheadRecords + CountWithoutLimit(window));
         var readAhead =
@@ -44,11 +48,16 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
         {
             for (var i = 0; i < ScansPerCallMax && error == ErrorCode.None && HasWork(window, request); i++)
             {
-                if (NextSurvey(window, request) is { } survey)
+                var survey = NextSurvey(window, request);
+                var before = (survey?.EndOffset, window.NextOffset);
+                if (survey is not null)
                     error = log.Survey(survey, window.Settings.Scan);
                 if (error == ErrorCode.None && MustScan(window, request))
                     error = log.Scan(window, Math.Max(request.Count, readAhead));
                 _ = window.NextAvailable();
+                IsStalled = before == (survey?.EndOffset, window.NextOffset);
+                if (IsStalled)
+                    break;
             }
             return error;
         }

@@ -166,6 +166,7 @@ internal sealed class Attachment : ILinkReceiver
             return;
         }
 
+        Invariant.Check(report.StoredSerial <= _serial);
         _phase = Phase.Attached;
         _retryPauseMs = 0;
         _retryAtMs = long.MinValue;

@@ -141,6 +141,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         if (delivery.Consumer is not { } consumer)
             return;
         consumer.UnsettledCount--;
+        Invariant.Check(consumer.UnsettledCount >= 0 && consumer.UnsettledCount <= Unsettled.PushedCount);
         _needCredit.Add(consumer);
     }
 

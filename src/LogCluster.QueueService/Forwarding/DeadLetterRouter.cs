@@ -120,6 +120,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             // Without a lease a queue could seem deleted, or a binding be missing.
             : services.Topology.HasLease ? Work()
             : Node.MonotonicMs + RetryPauseMs;
+        // A purge or retention may have ended the record of a letter.
+        Invariant.Check(_window.Dead.RoutedCount <= _letters.Count && _unrouted.Count + _denied.Count <= _letters.Count);
         _memory.Set(IsClosed ? 0 : _keptBytes + ((long)_letters.Count * LetterBytes));
         return _waiters.Count == 0 ? dueMs : Math.Min(dueMs, CheckWaiters());
     }
@@ -306,7 +308,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private void Finish(long offset, bool hasDeadLetter)
     {
         _letters.Remove(offset, out var letter);
-        _keptBytes -= letter!.Kept?.MemoryBytes ?? 0;
+        Invariant.Check(letter is { OutboxCount: 0, Tails: null or [] });
+        _keptBytes -= letter.Kept?.MemoryBytes ?? 0;
         _finishedCount++;
         if (IsDead(offset))
             _window.CompleteArchiving(offset, letter.Reason, hasDeadLetter);

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.QueueService.Messages;
 
@@ -28,7 +29,9 @@ internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int
     {
         if (!isTaken)
             _isRefused = true;
-        if (Interlocked.Decrement(ref _openParts) > 0)
+        var openParts = Interlocked.Decrement(ref _openParts);
+        Invariant.Check(openParts >= 0);
+        if (openParts > 0)
             return;
         Message = default;
         memory.Budget.Release(memory.Bytes);
