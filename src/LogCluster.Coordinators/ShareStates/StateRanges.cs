@@ -1,3 +1,4 @@
+using System.Collections;
 using System.Runtime.InteropServices;
 using LogCluster.Protocol;
 
@@ -6,73 +7,124 @@ namespace LogCluster.Coordinators.ShareStates;
 /// <summary>
 /// The delivery states of offsets, as sorted ranges. Where two meet, the higher delivery count wins, and then the later state (KIP-932). So
 /// changes may arrive twice and in any order. Not thread-safe.
+/// <para>
+/// A worker may hold hundreds of thousands of records with finished ones in between. So the ranges are a gap buffer: a change costs the
+/// distance from the one before, and changes in ascending order take one pass together.
+/// </para>
 /// </summary>
 public sealed class StateRanges
 {
-    private readonly List<StateRange> _ranges = [];
+    /// <summary>The ranges before the gap, from <see cref="_removedCount"/> on.</summary>
+    private readonly List<StateRange> _before = [];
 
-    public IReadOnlyList<StateRange> All => _ranges;
+    /// <summary>The ranges behind the gap, the last one first.</summary>
+    private readonly List<StateRange> _behind = [];
+    private int _removedCount;
+
+    /// <summary>A view that follows later changes.</summary>
+    public IReadOnlyList<StateRange> All => field ??= new View(this);
+
+    /// <summary>The number of offsets that are done.</summary>
+    public long DoneCount { get; private set; }
+
+    private int BeforeCount => _before.Count - _removedCount;
+
+    private int Count => BeforeCount + _behind.Count;
+
+    private StateRange this[int index] => index < BeforeCount ? _before[_removedCount + index] : _behind[Count - 1 - index];
 
     /// <summary>The first range that contains the offset or lies above it.</summary>
-    public StateRange? From(long offset) => IndexOf(offset) is var index && index < _ranges.Count ? _ranges[index] : null;
+    public StateRange? From(long offset) => IndexOf(offset) is var index && index < Count ? this[index] : null;
 
     public void Merge(StateRange added)
     {
-        if (_ranges.Count == 0 || _ranges[^1].Last < added.First)
-        {
-            Append(_ranges, added);
-            return;
-        }
-        var merged = new List<StateRange>();
+        MoveGapTo(IndexOf(added.First - 1));
         var next = added.First;
-        var from = IndexOf(added.First - 1);
-        var to = from;
-        for (; to < _ranges.Count && _ranges[to].First <= added.Last + 1; to++)
+        while (_behind is [.., var old] && old.First <= added.Last + 1)
         {
-            var old = _ranges[to];
+            _behind.RemoveAt(_behind.Count - 1);
+            DoneCount -= old.IsDone ? old.Count : 0;
             var winner = old.IsDone || (!added.IsDone && old.Rank >= added.Rank) ? old : added;
-            Append(merged, old.Within(old.First, added.First - 1));
-            Append(merged, added.Within(next, old.First - 1));
-            Append(merged, winner.Within(old.First, old.Last).Within(added.First, added.Last));
-            Append(merged, old.Within(added.Last + 1, old.Last));
+            Append(old.Within(old.First, added.First - 1));
+            Append(added.Within(next, old.First - 1));
+            Append(winner.Within(old.First, old.Last).Within(added.First, added.Last));
+            Append(old.Within(added.Last + 1, old.Last));
             next = old.Last + 1;
         }
-        Append(merged, added.Within(next, added.Last));
-        _ranges.RemoveRange(from, to - from);
-        _ranges.InsertRange(from, merged);
+        Append(added.Within(next, added.Last));
     }
 
     public void RemoveBelow(long offset)
     {
-        _ranges.RemoveRange(0, IndexOf(offset));
-        if (_ranges.Count > 0)
-            _ranges[0] = _ranges[0].Within(offset, long.MaxValue);
+        while (Count > 0 && this[0] is var first && first.First < offset)
+        {
+            if (BeforeCount == 0)
+                MoveGapTo(1);
+            var rest = _before[_removedCount] = first.Within(offset, long.MaxValue);
+            DoneCount -= first.IsDone ? first.Count - Math.Max(0, rest.Count) : 0;
+            _removedCount += rest.Count > 0 ? 0 : 1;
+        }
+        if (_removedCount <= _before.Count / 2)
+            return;
+        _before.RemoveRange(0, _removedCount);
+        _removedCount = 0;
     }
 
     /// <summary>Joins all neighbours that are done. Otherwise the state would grow without end behind one record that waits.</summary>
-    private static void Append(List<StateRange> ranges, StateRange range)
+    private void Append(StateRange range)
     {
         if (range.Count <= 0)
             return;
-        if (ranges is [.., var last] && last.Last + 1 == range.First && (last.Rank == range.Rank || (last.IsDone && range.IsDone)))
-            ranges[^1] = (last.Rank >= range.Rank ? last : range) with { First = last.First, Last = range.Last };
+        DoneCount += range.IsDone ? range.Count : 0;
+        var last = BeforeCount > 0 ? _before[^1] : default;
+        if (BeforeCount > 0 && last.Last + 1 == range.First && (last.Rank == range.Rank || (last.IsDone && range.IsDone)))
+            _before[^1] = (last.Rank >= range.Rank ? last : range) with { First = last.First, Last = range.Last };
         else
-            ranges.Add(range);
+            _before.Add(range);
+    }
+
+    private void MoveGapTo(int index)
+    {
+        while (BeforeCount > index)
+            Move(_before, _behind);
+        while (BeforeCount < index)
+            Move(_behind, _before);
+
+        static void Move(List<StateRange> from, List<StateRange> to)
+        {
+            to.Add(from[^1]);
+            from.RemoveAt(from.Count - 1);
+        }
     }
 
     private int IndexOf(long offset)
     {
         var low = 0;
-        var high = _ranges.Count;
+        var high = Count;
         while (low < high)
         {
             var middle = (low + high) / 2;
-            if (_ranges[middle].Last < offset)
+            if (this[middle].Last < offset)
                 low = middle + 1;
             else
                 high = middle;
         }
         return low;
+    }
+
+    private sealed class View(StateRanges ranges) : IReadOnlyList<StateRange>
+    {
+        public int Count => ranges.Count;
+
+        public StateRange this[int index] => ranges[index];
+
+        public IEnumerator<StateRange> GetEnumerator()
+        {
+            for (var index = 0; index < Count; index++)
+                yield return ranges[index];
+        }
+
+        IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
     }
 }
 

@@ -41,9 +41,7 @@ internal sealed class OffsetBacklog : Backlog
 
     public override long SizeBytes => (long)_ahead.All.Count * RangeBytes;
 
-    private long DoneAheadCount => _ahead.All.Count == 0 ? 0 : _ahead.All.Sum(range => range.IsDone ? range.Count : 0);
-
-    public override long CountBelow(long endOffset) => Math.Max(0, endOffset - _nextOffset - DoneAheadCount);
+    public override long CountBelow(long endOffset) => Math.Max(0, endOffset - _nextOffset - _ahead.DoneCount);
 
     public override bool Contains(long offset) => offset >= _nextOffset && DoneRangeAt(offset) is null;
 
@@ -115,12 +113,13 @@ internal sealed class OffsetBacklog : Backlog
 
     public override long? FirstOf(LinkedList<OpenRecord> admitted) => admitted.First?.Value.Offset;
 
-    public override long CountDone(long startOffset, int admittedCount) => _nextOffset - startOffset - admittedCount + DoneAheadCount;
+    public override long CountDone(long startOffset, int admittedCount) => _nextOffset - startOffset - admittedCount + _ahead.DoneCount;
 
     public override IReadOnlyList<StateRange> TakeChanges(long startOffset)
     {
         var merged = new StateRanges();
-        _changes.ForEach(merged.Merge);
+        foreach (var change in _changes.OrderBy(change => change.First))
+            merged.Merge(change);
         _changes.Clear();
         merged.RemoveBelow(startOffset);
         return merged.All;
