@@ -20,13 +20,14 @@ public static class QueueResources
     public const string NameSuffix = "-queue";
 
     private const string RetentionKey = "retention.ms";
+    private const string RetentionBytesKey = "retention.bytes";
 
     /// <summary>The settings that keep the promises of a queue, whatever the defaults of the cluster are.</summary>
     public static IReadOnlyList<(string Key, string Value)> RequiredSettings { get; } =
     [
         ("cleanup.policy", "delete"),
         (RetentionKey, "-1"),
-        ("retention.bytes", "-1"),
+        (RetentionBytesKey, "-1"),
         ("flush.policy", "group"),
         // A TTL counts from the arrival, whatever time a producer of Kafka has set.
         ("message.timestamp.type", "LogAppendTime"),
@@ -61,6 +62,13 @@ public static class QueueResources
     )
     {
         var old = image.ConfigsOf(resource);
+        if (
+            resource == ConfigResource.Topic(InternalTopic.ShareState.Name)
+            && Changes(RetentionBytesKey)
+            && values.GetValueOrDefault(RetentionBytesKey)?.Trim() is not (null or "-1")
+            && HasQueues(image)
+        )
+            return Invalid($"The durable queues of AMQP need {resource.Name}, and would repeat their messages with {RetentionBytesKey}.");
         if (QueueIdIn(old) is not { } id)
             return FaultOfCreation(values);
         if (QueueIdIn(values) is null && namesRemovals && image.IsHeld(resource.Name))
@@ -89,11 +97,11 @@ public static class QueueResources
 
     /// <summary>POLICY_VIOLATION for an internal topic without which the queues would forget their messages or their progress.</summary>
     internal static Fault? FaultOfDeletion(string topic, MetadataImage image) =>
-        InternalTopic.Find(topic) is { } kind
-        && kind != InternalTopic.Transactions
-        && image.Configs.Values.Any(values => QueueIdIn(values) is not null)
+        InternalTopic.Find(topic) is { } kind && kind != InternalTopic.Transactions && HasQueues(image)
             ? new(ErrorCode.PolicyViolation, $"The durable queues of AMQP need {topic}. Delete them first.")
             : null;
+
+    private static bool HasQueues(MetadataImage image) => image.Configs.Values.Any(values => QueueIdIn(values) is not null);
 
     private static string? QueueIdIn(IReadOnlyDictionary<string, string> values) =>
         values.GetValueOrDefault(IdKey) is { Length: > 0 } id ? id : null;

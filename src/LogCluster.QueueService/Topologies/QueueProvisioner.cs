@@ -158,7 +158,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// </summary>
     private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
     {
-        var sender = new Sender(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
+        var sender = CreatorOf(queue);
         var access = node.Authorizer.AccessOf(sender);
         return
             queue.AclName == queue.Record.Topic
@@ -180,6 +180,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             existing is not { IsPlaceholder: true, Partitions.Count: 1 }
             || existing.Partitions[0].Replicas.Length < wanted.ReplicationFactor
             || !node.Image.ConfigsOf(resource).IsEmpty
+            || !MayAdopt(queue, existing)
         )
             return taken;
         if (!(await new EndOffsets(node.Partitions, router).FindAsync([partition])).TryGetValue(partition, out var offsets))
@@ -189,6 +190,16 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var error = await ConfigureAsync(resource, wanted.Configs.Select(setting => (setting.Name, setting.Value)));
         return error == ErrorCode.None && FindOwnTopic(queue) is null ? null : Outcome(error, $"the topic of {queue} cannot be configured");
     }
+
+    /// <summary>The rights on the queue will open this topic. So its creator must be allowed to read and write it anyway.</summary>
+    private bool MayAdopt(AmqpQueue queue, TopicImage topic)
+    {
+        var access = node.Authorizer.AccessOf(CreatorOf(queue));
+        return access.Allows(AclOperation.Read, Resource.Topic(topic.Name))
+            && access.Allows(AclOperation.Write, Resource.Topic(topic.Name));
+    }
+
+    private static Sender CreatorOf(AmqpQueue queue) => new(Caller.TryParse(queue.Record.Creator)!, AmqpContext.ClientId, "AMQP");
 
     private CreateTopicsRequest.CreatableTopic TopicFor(AmqpQueue queue)
     {

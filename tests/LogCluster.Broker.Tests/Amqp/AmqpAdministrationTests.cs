@@ -37,6 +37,10 @@ public sealed class AmqpAdministrationTests : IDisposable
     }
 
     [Fact]
+    public void The_states_of_queues_get_no_limit_of_their_size() =>
+        Assert.Equal(ErrorCode.InvalidConfig, Alter(Topic, "__share_group_state", "retention.bytes", "1000"));
+
+    [Fact]
     public void Other_settings_change_and_a_topic_under_a_queue_keeps_its_own()
     {
         _node.Create("events");

@@ -112,6 +112,18 @@ public sealed class AmqpNameTests
     }
 
     [Fact]
+    public void A_queue_adopts_no_topic_that_its_creator_may_not_use()
+    {
+        using var node = new MessageBroker([.. WithLogins, SecuredListener]) { User = "admin" };
+        node.Grant(Allow(AclOperation.All, Resource.Topic("orders"), "shop"), Allow(AclOperation.All, Resource.Group("orders"), "shop"));
+        node.Call(AskFor(Stored), version: 12);
+        node.Wait(1);
+        Assert.True(node.Broker.Node.Replicas!.Replication.Image.FindTopic(Stored)!.IsPlaceholder);
+        node.Broker.Run(async () => await (await node.Broker.OpenAmqpAsync(new("shop", "p"))).DeclareAsync("orders"));
+        Assert.NotEqual(Stored, Assert.Single(TopicsOfQueues(node)));
+    }
+
+    [Fact]
     public void The_rights_for_the_topic_of_a_queue_open_nothing_over_AMQP()
     {
         using var node = new MessageBroker([.. WithLogins, SecuredListener]) { User = "admin" };
