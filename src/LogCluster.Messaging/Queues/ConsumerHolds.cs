@@ -26,6 +26,12 @@ public sealed class ConsumerHolds
     /// <summary>Consumers have had credit ever since the queue was last empty. Its driver sets this.</summary>
     public bool IsWaiting { get; set; }
 
+    /// <summary>
+    /// Until then, on the monotonic clock, consumers may claim the records of a former leader. Such a record is neither given up nor given
+    /// to another holder before.
+    /// </summary>
+    public long ClaimsEndMs { get; set; } = long.MinValue;
+
     /// <summary>Whether a client may have got the record before.</summary>
     public bool IsRedelivery(OpenRecord record) =>
         record.DeliveryCount > 0 || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
@@ -82,6 +88,8 @@ public sealed class ConsumerHolds
 
     /// <summary>The leader is about to stop. It stores the exact marks, and delivers no record above them.</summary>
     public void Stop() => _window.Marks?.Retreat(_window.Admitted, lead: 0, isFinal: true);
+
+    internal bool MayStillClaim(OpenRecord record) => _window.MonotonicMs < ClaimsEndMs && _window.Marks?.IsInherited(record) == true;
 
     /// <summary>The caller must give the record another state.</summary>
     internal void Release(OpenRecord record)

@@ -138,6 +138,9 @@ public sealed class DeliveryWindow
     /// <summary>The number of open records at which it admits no more.</summary>
     public int Capacity { get; set; } = OpenRecordsMax;
 
+    /// <summary>The records that only memory limits: a worker may hold any number, and a stuck target must not stop the queue.</summary>
+    public int UnlimitedCount => Consumers.HeldCount + Dead.RoutedCount;
+
     /// <summary>An estimate of its memory, without the content of the records.</summary>
     public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes;
 
@@ -145,7 +148,7 @@ public sealed class DeliveryWindow
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
 
     /// <summary>There is room for enough records to be worth a read of the log.</summary>
-    public bool HasRoom => _open.Count <= Capacity - Math.Max(Capacity / 16, OpenRecordsMin / 2) || IsOvertaken;
+    public bool HasRoom => _open.Count <= Capacity - Math.Max((Capacity - UnlimitedCount) / 16, OpenRecordsMin / 2) || IsOvertaken;
 
     /// <inheritdoc cref="Backlog.HasInherited"/>
     public bool HasInherited => _backlog.HasInherited;
@@ -208,7 +211,7 @@ public sealed class DeliveryWindow
     /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
     public OpenRecord? NextAvailable()
     {
-        while (Head is { } record)
+        while (Head is { } record && !Consumers.MayStillClaim(record))
         {
             if (record.Offset < _log.Start)
                 Lose(record, LossReason.Retention);

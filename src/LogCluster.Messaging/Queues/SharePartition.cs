@@ -31,6 +31,9 @@ public sealed class SharePartition
 
     private const int RestAfterMs = 3_000;
 
+    /// <summary>Consumers that hold records of a former leader attach within this time after the load.</summary>
+    private const int AttachMsMax = 5_000;
+
     /// <summary>A queue whose members fetch in vain asks this often whether its state still exists.</summary>
     private const int VerifyIntervalMs = 30_000;
 
@@ -230,11 +233,18 @@ public sealed class SharePartition
     /// <summary>The broker has hindered the member, so its current locks end without using an attempt.</summary>
     public void Excuse(string memberId) => Change(window => window.Members.Excuse(memberId));
 
-    /// <summary>Completes when the state is loaded and this leader has stored it; with false if it closes before.</summary>
+    /// <summary>
+    /// Completes when the state is loaded and this leader has stored it; with false if it closes before. The caller must set
+    /// <see cref="ConsumerHolds.ClaimsEndMs"/> when its consumers have claimed their records.
+    /// </summary>
     /// <param name="wake">Called, on any thread, when it closes, or somebody else changes what the consumers can get.</param>
     public async Task<bool> AttachConsumersAsync(Action wake)
     {
-        _wakeConsumers = wake;
+        lock (_lock)
+        {
+            _wakeConsumers = wake;
+            _window?.Consumers.ClaimsEndMs = long.MaxValue;
+        }
         return await _stored.WaitForAsync(1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
     }
 
@@ -350,6 +360,7 @@ public sealed class SharePartition
         {
             Invariant.Check(_window is null && _writeCount == 0);
             (_window, _written, _loopDueMs) = (window, state, MonotonicMs);
+            _window?.Consumers.ClaimsEndMs = _wakeConsumers is null ? MonotonicMs + AttachMsMax : long.MaxValue;
         }
         return error;
     }
@@ -479,7 +490,7 @@ public sealed class SharePartition
     private void AfterUse(DeliveryWindow window)
     {
         _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
-        if (_hasWaitingFetches && window.AvailableCount > 0 && window.Members.HeldCount < window.Settings.LocksMax)
+        if (_hasWaitingFetches && window.Members.HeldCount < window.Settings.LocksMax && window.NextAvailable() is not null)
         {
             _hasWaitingFetches = false;
             Offers.Advance(Offers.Current + 1);

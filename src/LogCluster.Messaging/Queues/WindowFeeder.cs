@@ -29,7 +29,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
     public int AffordableCount(DeliveryWindow window)
     {
         var count = (window.OpenCount + (budget.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
-        return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, (long)DeliveryWindow.OpenRecordsMax + CountWithoutLimit(window));
+        return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, (long)DeliveryWindow.OpenRecordsMax + window.UnlimitedCount);
     }
 
     /// <summary>Reads some of the log, towards so many available records and all that a former leader knew.</summary>
@@ -39,7 +39,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
         var (error, affordable) = (ErrorCode.None, AffordableCount(window));
         IsStalled = false;
         var isEager = request.IsForHolder || window.HasInherited;
-        window.Capacity = isEager ? affordable : Math.Min(affordable, ReadAheadRecords + CountWithoutLimit(window));
+        window.Capacity = isEager ? affordable : Math.Min(affordable, ReadAheadRecords + window.UnlimitedCount);
         var readAhead =
             request.IsForHolder ? (window.Settings.Scan.PriorityMax > 0 ? PriorityReadAheadRecords : ReadAheadRecords)
             : window.Settings.IsDeclared ? ExpiryReadAheadRecords
@@ -69,9 +69,6 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
 
     /// <summary>Whether another <see cref="Fill"/> would read.</summary>
     public bool HasWork(DeliveryWindow window, FillRequest request) => MustScan(window, request) || NextSurvey(window, request) is not null;
-
-    /// <summary>A worker may hold as much as memory allows, and a target that is stuck must not stop the queue.</summary>
-    private static int CountWithoutLimit(DeliveryWindow window) => window.Consumers.HeldCount + window.Dead.RoutedCount;
 
     private IBacklogSurvey? NextSurvey(DeliveryWindow window, FillRequest request) =>
         window.Settings.IsDeclared ? window.NextSurvey(log.EndFor(window.Settings.Scan), request.Measures) : null;

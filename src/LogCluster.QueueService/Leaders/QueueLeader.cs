@@ -146,6 +146,7 @@ internal sealed class QueueLeader
             });
             if (_store.HadLeader && hasConsumers)
                 await TakeOverAsync();
+            _ = _store.Drive(window => window.Consumers.ClaimsEndMs = long.MinValue);
             for (Wake(); await _inbox.WaitAsync() && IsOpen; )
                 await TurnAsync();
             return true;

@@ -90,6 +90,29 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
+    public void A_held_message_does_not_expire_when_its_leader_changes()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("parked");
+            await channel.DeclareAsync("jobs", AmqpDeadLetterTests.Into("parked", ("x-message-ttl", 1_000)));
+        });
+        var leader = cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
+        cluster.RunAmqp((leader % 3) + 1, async channel =>
+        {
+            await channel.ConsumeAsync("jobs");
+            await channel.FillAsync("jobs", "held");
+            var held = await channel.NextAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            _ = cluster.End(leader);
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            channel.Ack(held);
+            Assert.Empty(await channel.DrainAsync("parked"));
+        });
+    }
+
+    [Fact]
     public void A_client_of_another_node_only_pauses_when_the_leader_dies()
     {
         using var cluster = AmqpNodes.Three();

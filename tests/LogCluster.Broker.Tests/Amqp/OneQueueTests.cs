@@ -70,15 +70,21 @@ public sealed class OneQueueTests : IDisposable
     [Theory]
     [InlineData(0)]
     [InlineData(2)]
-    public void A_consumer_holds_more_than_the_window_of_a_share_group(int priorityMax) =>
+    public void A_consumer_holds_more_than_the_window_of_a_share_group_and_the_limits_still_work(int priorityMax) =>
         _node.Broker.RunAmqp(async channel =>
         {
             const int HeldCount = DeliveryWindow.OpenRecordsLimit + 1_000;
             await channel.DeclareAsync("tasks", new() { ["x-max-priority"] = priorityMax });
             await channel.FillAsync("tasks", Enumerable.Repeat("later", HeldCount));
-            await channel.ConsumeAsync("tasks");
+            var consumer = await channel.ConsumeAsync("tasks");
             await _node.Broker.Delay(TimeSpan.FromSeconds(5));
             Assert.Equal(HeldCount, channel.Pushes.Count);
+            // Expiry goes on behind them.
+            await channel.CallAsync("basic.cancel", consumer);
+            await _node.Broker.Delay(TimeSpan.FromSeconds(5));
+            await channel.PublishAsync("", "tasks", "late", new() { ["expiration"] = "1" });
+            await _node.Broker.Delay(TimeSpan.FromSeconds(1));
+            Assert.Equal(0, await channel.CountAsync("tasks"));
         });
 
     [Fact]
