@@ -175,6 +175,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 /// response is ready. A handler that waits, and no longer needs the bytes, calls <see cref="ReleaseRequest"/> earlier.
 /// </summary>
 /// <param name="table">The APIs of the listener that the request came to.</param>
+#pragma warning disable CA1001 // Only the dispatcher may end a request, so it calls End and no handler can dispose it.
 public sealed class RequestContext(
     ApiTable table,
     ApiKey api,
@@ -183,6 +184,7 @@ public sealed class RequestContext(
     Caller caller,
     PooledBuffer frame
 )
+#pragma warning restore CA1001
 {
     private static readonly string[] ApiNames =
     [

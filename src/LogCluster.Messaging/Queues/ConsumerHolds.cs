@@ -125,7 +125,7 @@ public sealed class ConsumerHolds
                 _window.BeginArchiving(record, DeathReason.Rejected);
                 break;
             case Settlement.Requeued:
-                // Unless the queue needs it, the count stays at one, or Kafka would give the record up after a way back.
+                // Unless the queue needs it, the count stays at one, or Kafka would archive the record after a rollback.
                 if (record.DeliveryCount == 0 || _window.Settings.CountsRequeues)
                     record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
                 _window.Retry(record);

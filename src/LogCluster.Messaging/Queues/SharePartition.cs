@@ -49,7 +49,7 @@ public sealed class SharePartition
     private readonly Lock _lock = new();
 
     private readonly QueueServices _services;
-    private readonly StoredQueue _state;
+    private readonly ShareStateStore _state;
     private readonly WindowFeeder _feeder;
 
     /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
@@ -139,7 +139,7 @@ public sealed class SharePartition
     /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;
 
-    /// <inheritdoc cref="StoredQueue.InheritedEndOffset"/>
+    /// <inheritdoc cref="ShareStateStore.InheritedEndOffset"/>
     public long InheritedEndOffset => _state.InheritedEndOffset;
 
     /// <summary>All records below this offset are done, also for the next leader.</summary>
@@ -165,9 +165,10 @@ public sealed class SharePartition
                 await _watch.WaitAsync(Use(ScheduleLoop), Use(WaitsForRecords));
         }
         var hasCoordinator = _services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
-        NeedsSuccessor = hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || StoredQueue.MayPass(error));
+        NeedsSuccessor =
+            hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || ShareStateStore.IsRetriableWrite(error));
         if (_window is null)
-            await PauseAsync((error == ErrorCode.InvalidRequest ? 10 : _services.PauseFactor) * StoredQueue.RetryPause);
+            await PauseAsync((error == ErrorCode.InvalidRequest ? 10 : _services.PauseFactor) * ShareStateStore.RetryPause);
     }
 
     public void Close()
@@ -262,7 +263,7 @@ public sealed class SharePartition
             var hasDelivered = window.Consumers.AttemptCount > before.AttemptCount;
             if (hasDelivered)
                 _restAtMs = MonotonicMs + RestAfterMs;
-            // A loop that rests must learn to rest again.
+            // Wakes the idle loop, so that it schedules its next idle check.
             if (window.Marks?.HasChanges == true || (hasDelivered && wasResting) || before.Exist != window.Consumers.Exist)
                 Wake();
             AfterUse(window);
@@ -294,7 +295,7 @@ public sealed class SharePartition
     }
 
     /// <summary>Takes the exact marks of a former leader, if that has made the last write before the load.</summary>
-    public void TakeOver(MarksHandover handover)
+    public void ApplyHandover(MarksHandover handover)
     {
         if (_state.WasLastWrittenBy(handover))
             Change(window => window.Marks?.Narrow(handover.Marks));

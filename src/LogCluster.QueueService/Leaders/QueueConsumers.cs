@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;

@@ -2,7 +2,6 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
@@ -30,7 +29,7 @@ internal sealed class QueueLeader
     /// <summary>Acknowledgements gather for so long, and share one write. Their channels keep them until then.</summary>
     private const int StoreDelayMs = 50;
 
-    /// <summary>With priorities a write lists all open messages. So many of them add a millisecond to that delay.</summary>
+    /// <summary>With priorities, each write lists all open messages. The delay grows by a millisecond for each hundred.</summary>
     private const int ListedPerMs = 100;
 
     /// <summary>An auto-delete queue outlasts the node of its last consumer by so long, because that consumer may reconnect.</summary>
@@ -56,7 +55,7 @@ internal sealed class QueueLeader
     private readonly Mailbox<Command> _inbox = new();
 
     /// <summary>The requests for basic.get, counts and room that have no response yet.</summary>
-    private readonly List<Incoming> _questions = [];
+    private readonly List<Incoming> _pendingRequests = [];
     private volatile bool _isStopped;
     private bool _isStoring;
 
@@ -66,7 +65,7 @@ internal sealed class QueueLeader
     private long? _expiresMs;
     private long _storeAtMs = long.MaxValue;
     private long _storedStepCount;
-    private long _answerAtMs = long.MaxValue;
+    private long _respondAtMs = long.MaxValue;
     private long _autoDeleteAtMs = long.MaxValue;
     private long _deletionRetryAtMs = long.MinValue;
     private long _usedMs;
@@ -93,7 +92,7 @@ internal sealed class QueueLeader
             ? long.MaxValue
             : Math.Max(_deletionRetryAtMs, Math.Min(_autoDeleteAtMs, _usedMs + _expiresMs ?? long.MaxValue));
 
-    /// <summary>Has the sender of a message that no leader takes try again.</summary>
+    /// <summary>Rejects a request that no leader serves, so that its sender retries.</summary>
     public static void Refuse(Incoming message, NodeLinks links)
     {
         if (message.Body is QueueUpdate update)
@@ -139,13 +138,13 @@ internal sealed class QueueLeader
                 return false;
             _usedMs = _node.MonotonicMs;
             FollowOptions();
-            var hasConsumers = _store.Drive(window =>
+            var mayHaveConsumers = _store.Drive(window =>
             {
                 _router.Attach(window);
                 return !window.Settings.ForwardsAll;
             });
-            if (_store.HadLeader && hasConsumers)
-                await TakeOverAsync();
+            if (_store.HadLeader && mayHaveConsumers)
+                await CollectClaimsAsync();
             _ = _store.Drive(window => window.Consumers.ClaimsEndMs = long.MinValue);
             for (Wake(); await _inbox.WaitAsync() && IsOpen; )
                 await TurnAsync();
@@ -171,7 +170,7 @@ internal sealed class QueueLeader
         _router.Close();
         _consumers.Close();
         _consumers.SendReports(_links);
-        _questions.ForEach(question => Refuse(question, _links));
+        _pendingRequests.ForEach(request => Refuse(request, _links));
         foreach (var command in TakeAll())
         {
             if (command is Command.Receive(var message))
@@ -198,7 +197,7 @@ internal sealed class QueueLeader
     /// Applies the states of all channels before anything is delivered. It then goes through all commands in their order, so that each
     /// break has its effect. Nothing was delivered in between, so a state may be applied twice.
     /// </summary>
-    private async Task TakeOverAsync()
+    private async Task CollectClaimsAsync()
     {
         await _node.PauseAsync(TakeoverMs);
         var commands = TakeAll().ToList();
@@ -222,12 +221,12 @@ internal sealed class QueueLeader
         await DispatchAsync();
         await EnforceLimitsAsync();
         await FollowConsumersAsync(graceMs: ReconnectMs);
-        await AnswerAsync();
+        await RespondAsync();
         var dueMs = _store.Drive(EndTurn);
         _router.NotifyWaiters();
         StoreWhenDue();
         dueMs = Math.Min(Math.Min(dueMs, _consumers.NextDueMs()), Math.Min(_store.Maintain(), DeleteAtMs));
-        dueMs = _answerAtMs > _node.MonotonicMs && _questions.Count > 0 ? Math.Min(dueMs, _answerAtMs) : dueMs;
+        dueMs = _respondAtMs > _node.MonotonicMs && _pendingRequests.Count > 0 ? Math.Min(dueMs, _respondAtMs) : dueMs;
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
         _consumers.SendReports(_links);
         // A busy queue must not keep the thread from all others.
@@ -272,13 +271,13 @@ internal sealed class QueueLeader
                 await UpdateAsync(message, update);
                 break;
             case QueueInquiry or QueueRoom:
-                _questions.Add(message);
+                _pendingRequests.Add(message);
                 break;
             case QueueAppend append:
                 _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
                 break;
             case QueueHandover former:
-                _store.TakeOver(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
+                _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
                 _links.Respond(message, new QueueCounts());
                 break;
         }
@@ -293,7 +292,7 @@ internal sealed class QueueLeader
         if (update.State is { } state)
             await FollowConsumersAsync(graceMs: state.IsForced ? ReconnectMs : 0);
         if (update.WantsOne)
-            _questions.Add(message);
+            _pendingRequests.Add(message);
     }
 
     private void Drain(TaskCompletionSource<bool> isStored)
@@ -341,37 +340,37 @@ internal sealed class QueueLeader
         return hasMore || hasDropped;
     }
 
-    private async ValueTask AnswerAsync()
+    private async ValueTask RespondAsync()
     {
-        _answerAtMs = _consumers.WaitsForMark ? Math.Min(_answerAtMs, _node.MonotonicMs + MarkPatienceMs) : long.MaxValue;
-        if (_questions.Count == 0 || (_consumers.WaitsForMark && _node.MonotonicMs < _answerAtMs))
+        _respondAtMs = _consumers.WaitsForMark ? Math.Min(_respondAtMs, _node.MonotonicMs + MarkPatienceMs) : long.MaxValue;
+        if (_pendingRequests.Count == 0 || (_consumers.WaitsForMark && _node.MonotonicMs < _respondAtMs))
             return;
         var (keptCount, hasChangedHead) = (0, false);
-        for (var i = 0; i < _questions.Count; i++)
+        for (var i = 0; i < _pendingRequests.Count; i++)
         {
-            var question = _questions[i];
-            if (!IsOpen || !await TryAnswerAsync(question))
-                _questions[keptCount++] = question;
+            var request = _pendingRequests[i];
+            if (!IsOpen || !await TryRespondAsync(request))
+                _pendingRequests[keptCount++] = request;
             else
-                hasChangedHead |= question.Body is QueueUpdate or QueueInquiry { Purges: true };
+                hasChangedHead |= request.Body is QueueUpdate or QueueInquiry { Purges: true };
         }
 
-        _questions.RemoveRange(keptCount, _questions.Count - keptCount);
+        _pendingRequests.RemoveRange(keptCount, _pendingRequests.Count - keptCount);
         if (hasChangedHead)
             Wake();
     }
 
-    private async ValueTask<bool> TryAnswerAsync(Incoming question)
+    private async ValueTask<bool> TryRespondAsync(Incoming request)
     {
-        if (question.Body is not (QueueInquiry { Purges: true } or QueueRoom))
+        if (request.Body is not (QueueInquiry { Purges: true } or QueueRoom))
             _usedMs = _node.MonotonicMs;
-        switch (question.Body)
+        switch (request.Body)
         {
             case QueueInquiry inquiry:
                 var counts = new QueueCounts { Messages = _store.Drive(window => window.ReadyCount), Consumers = _consumers.ConsumerCount };
                 var isDone = !inquiry.Purges || await PurgeAsync();
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
-                _router.AfterArrival(() => _links.Respond(question, isDone ? counts : null));
+                _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;
             case QueueUpdate get:
                 var outcome = _consumers.TryGet(get);
@@ -380,7 +379,7 @@ internal sealed class QueueLeader
                 return outcome == GetOutcome.Answered;
             default:
                 var room = _store.Drive(window => window.Room);
-                _links.Respond(question, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
+                _links.Respond(request, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
                 return true;
         }
     }

@@ -51,8 +51,8 @@ internal interface IQueueStore
     /// <summary>Does its periodic work. Returns when it has more, on the monotonic clock.</summary>
     long Maintain();
 
-    /// <inheritdoc cref="SharePartition.TakeOver"/>
-    void TakeOver(MarksHandover handover);
+    /// <inheritdoc cref="SharePartition.ApplyHandover"/>
+    void ApplyHandover(MarksHandover handover);
 
     /// <summary>Returns what the next leader should know, and cannot read in the stored state; null if there is nothing.</summary>
     MarksHandover? Close();

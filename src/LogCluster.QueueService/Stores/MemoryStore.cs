@@ -86,7 +86,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         return long.MaxValue;
     }
 
-    public void TakeOver(MarksHandover handover) { }
+    public void ApplyHandover(MarksHandover handover) { }
 
     public MarksHandover? Close()
     {

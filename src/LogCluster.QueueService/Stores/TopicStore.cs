@@ -84,7 +84,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         return Log.LogStartOffset < Log.LogEndOffset ? _trimAtMs : long.MaxValue;
     }
 
-    public void TakeOver(MarksHandover handover) => share.TakeOver(handover);
+    public void ApplyHandover(MarksHandover handover) => share.ApplyHandover(handover);
 
     public MarksHandover? Close()
     {

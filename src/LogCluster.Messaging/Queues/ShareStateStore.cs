@@ -7,7 +7,7 @@ namespace LogCluster.Messaging.Queues;
 /// The state of a <see cref="SharePartition"/> at its coordinator. It loads that state into a window once, and then carries the writes.
 /// One call at a time; any thread may read the properties.
 /// </summary>
-internal sealed class StoredQueue(SharePartition queue, QueueServices services)
+internal sealed class ShareStateStore(SharePartition queue, QueueServices services)
 {
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -26,7 +26,7 @@ internal sealed class StoredQueue(SharePartition queue, QueueServices services)
     public long StartOffset { get; private set; }
 
     /// <summary>Whether the same write may succeed later.</summary>
-    public static bool MayPass(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
+    public static bool IsRetriableWrite(ErrorCode error) => error.IsRetriable() && error != ErrorCode.FencedLeaderEpoch;
 
     public bool WasLastWrittenBy(MarksHandover former) =>
         former.StateEpoch == _loaded.StateEpoch && former.FirstSerial <= _loaded.Serial && _loaded.Serial <= former.LastSerial;
@@ -72,7 +72,7 @@ internal sealed class StoredQueue(SharePartition queue, QueueServices services)
             var error = await services.States.WriteAsync(queue.Key, change);
             if (error == ErrorCode.None)
                 StartOffset = Math.Max(StartOffset, change.StartOffset);
-            if (!MayPass(error) || queue.IsClosed)
+            if (!IsRetriableWrite(error) || queue.IsClosed)
                 return error;
             await queue.PauseAsync(services.PauseFactor * RetryPause);
         }
