@@ -16,7 +16,9 @@ namespace LogCluster.QueueService.Clients;
 /// A client as the service sees it, and all that the channels of its connection share. A protocol says who asks, and may add its own state.
 /// Only its strand uses it, unless a member says otherwise.
 /// </summary>
+#pragma warning disable MA0053 // The protocols derive from it, each in its own project.
 internal class ClientSession
+#pragma warning restore MA0053
 {
     private readonly MemoryCharge _objects;
     private RequestUsage? _usage;
