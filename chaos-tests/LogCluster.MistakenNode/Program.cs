@@ -32,8 +32,9 @@ var amqp = mistake switch
     "repeats-a-write-as-a-new-one" => new AmqpRules { RetriesIdempotently = false },
     "drops-the-messages-of-a-lost-node" => new AmqpRules { RequeuesForLostNodes = false },
     "forgets-settlements-at-a-fail-over" => new AmqpRules { RepeatsSettlements = false },
-    _ => LimitScenario.Mistakes.GetValueOrDefault(mistake ?? ""),
+    _ => null,
 };
+var queueProbe = amqp is not null ? new() { Amqp = amqp } : LimitScenario.Probes.GetValueOrDefault(mistake ?? "");
 var skipsFlush = mistake == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
 var node = new BrokerNode(
@@ -46,7 +47,7 @@ var node = new BrokerNode(
     null
 )
 {
-    Probe = amqp is not null ? new() { Amqp = amqp } : ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
+    Probe = queueProbe ?? ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
 };
 
 // Without a clean stop every trial would fail, whether it notices the mistake or not.

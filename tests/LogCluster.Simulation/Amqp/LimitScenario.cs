@@ -21,7 +21,7 @@ public static class LimitScenario
 
     public static IEnumerable<string> Mistakes => Probes.Keys;
 
-    private static Dictionary<string, NodeProbe> Probes { get; } =
+    internal static Dictionary<string, NodeProbe> Probes { get; } =
         new(StringComparer.Ordinal)
         {
             ["expires-early"] = new() { Queues = new ExpiresEarly() },
