@@ -10,6 +10,7 @@ public static class MigrationCheck
 {
     private const sbyte DefaultSource = 5;
     private const string AmqpTopology = "__amqp_topology";
+    private const string ShareStates = "__share_group_state";
     private const string AmqpQueueKey = "amqp.queue.id";
 
     private static readonly string[] OwnGroupKeys =
@@ -99,8 +100,10 @@ public static class MigrationCheck
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
     {
         var settings = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy", AmqpQueueKey);
-        // One line speaks for all topics of AMQP.
-        var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).Append(AmqpTopology);
+        // One line speaks for all topics of AMQP, and for the states of queues, whose flush policy its first durable queue sets.
+        var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).ToList();
+        if (metadata.Topics.ContainsKey(AmqpTopology))
+            ofAmqp.AddRange([AmqpTopology, ShareStates]);
         var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
         List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
         foreach (var group in (await admin.Groups.ListAsync()).Select(group => ResourceName.Group(group.Group)))

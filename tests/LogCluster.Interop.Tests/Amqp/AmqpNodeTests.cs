@@ -113,7 +113,7 @@ public sealed class AmqpNodeTests
             await using var client = await AmqpClient.ConnectAsync($"amqp://localhost:{port + AmqpOffset}");
             await client.DeclareAsync("greetings");
             await client.PublishAsync("greetings", "hello");
-            Assert.Equal(["hello"], StockClient.Values($"127.0.0.1:{port}", "greetings", 1));
+            Assert.Equal(["hello"], StockClient.Values($"127.0.0.1:{port}", "greetings-queue", 1));
             using var api = new ApiClient(port + ApiOffset);
             await api.UntilAsync("greetings 1", "queues", "name", "messages");
         }
