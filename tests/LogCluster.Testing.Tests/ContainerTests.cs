@@ -46,7 +46,7 @@ public sealed class ContainerTests
         await using var channel = await connection.CreateChannelAsync();
         await channel.QueueDeclareAsync("jobs", durable: true, exclusive: false, autoDelete: false);
         await channel.BasicPublishAsync("", "jobs", "a"u8.ToArray());
-        using var consumer = kafka.Consumer("jobs");
+        using var consumer = kafka.Consumer("jobs-queue");
         Assert.Equal(["a"], consumer.Take(1));
     }
 
