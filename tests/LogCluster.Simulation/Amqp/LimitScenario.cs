@@ -32,6 +32,7 @@ public static class LimitScenario
             ["ignores-priorities"] = new() { Queues = new IgnoresPriorities() },
             ["ends-a-delay-early"] = new() { Amqp = new() { WaitsForDueTime = false } },
             ["redelivers-without-the-flag"] = new() { Queues = new FlagsNothingInherited() },
+            ["delivers-beyond-the-stored-mark"] = new() { Queues = new IgnoresMarks() },
             ["loses-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLetters = false } },
             ["doubles-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLettersIdempotently = false } },
         };
