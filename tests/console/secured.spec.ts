@@ -185,7 +185,7 @@ test("the dead letters of a queue are counted and redriven once", async ({ page 
   await expect(row(page, "Groups", "mailers")).toContainText("queue");
   await inspect(page, "groups");
   await page.getByRole("link", { name: "mailers" }).click();
-  await expect(rows(page, "Partitions").getByRole("cell").last()).toHaveText("1");
+  await expect(rows(page, "Partitions").getByRole("cell").nth(-2)).toHaveText("1");
   await page.getByRole("link", { name: "Dead letters" }).click();
   await expect(rows(page, "Dead letters")).toContainText(/reject/i);
   await inspect(page, "dead-letters");
