@@ -29,7 +29,7 @@ public sealed class GuardedMembersTests
         ["SharePartition"] = [],
         ["SharePartitionTable"] = [],
         ["ProduceRouter"] = ["WriteAsync"],
-        ["TopicService"] = ["CreateAsync", "DeleteAsync"],
+        ["TopicService"] = ["CreateAsync", "CreateMissingAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
         ["Gateway"] = ["Connections", "Node", "Topology"],
