@@ -134,6 +134,22 @@ public sealed class CheckerTests
         Assert.Equal(violated, Check(Sound + compacted));
     }
 
+    [Theory]
+    [InlineData(2)]
+    [InlineData(1, "lost write")]
+    public void A_compacted_record_without_an_offset_must_fit_between_its_neighbors(int at, params string[] violated)
+    {
+        var compacted = $$"""
+
+            {"event":"produce","client":"p","partition":"c-0","value":"p.1/2","startMs":50,"endMs":60,"outcome":"ok","offset":0,"key":"a"}
+            {"event":"produce","client":"p","partition":"c-0","value":"p.1/3","startMs":60,"endMs":80,"outcome":"ok","key":"a"}
+            {"event":"produce","client":"p","partition":"c-0","value":"p.1/4","startMs":70,"endMs":80,"outcome":"ok","offset":{{at}},"key":"a"}
+            {"event":"stored","partition":"c-0","offset":{{at}},"value":"p.1/4"}
+            {"event":"logEnd","partition":"c-0","offset":{{at + 1}}}
+            """;
+        Assert.Equal(violated, Check(Sound + compacted));
+    }
+
     [Fact]
     public void A_record_at_two_offsets_is_a_duplicate() => Assert.Equal(["duplicate"], Check(WithThird("p.1/1")));
 

@@ -60,7 +60,26 @@ internal sealed class History
     public bool IsReplaced(Produced produced) =>
         produced.Key is { } key
         && Logs.TryGetValue(produced.Partition, out var log)
-        && log.Any(stored => stored.Key > produced.Offset && _keys.GetValueOrDefault(stored.Value) == key);
+        && (produced.Offset ?? OffsetBetweenNeighbors(produced)) is { } offset
+        && log.Any(stored => stored.Key > offset && _keys.GetValueOrDefault(stored.Value) == key);
+
+    /// <summary>
+    /// librdkafka acknowledges a record without an offset when a later batch of its idempotent producer has succeeded. A compacted topic
+    /// has one producer, so the next records with offsets tell where it was. Null if they leave no room for it: then it is lost.
+    /// </summary>
+    private long? OffsetBetweenNeighbors(Produced produced)
+    {
+        var id = RecordId.Parse(produced.Value);
+        var placed = Of<Produced>()
+            .Where(other => other.Partition == produced.Partition && other.Offset is not null)
+            .Select(other => (Id: RecordId.Parse(other.Value), Offset: other.Offset!.Value))
+            .Where(other => (other.Id.Client, other.Id.Producer) == (id.Client, id.Producer))
+            .ToLookup(other => other.Id.Number > id.Number, other => (other.Id.Number, other.Offset));
+        if (!placed[true].Any())
+            return null;
+        var (before, after) = (placed[false].DefaultIfEmpty((Number: -1, Offset: -1)).Max(), placed[true].Min());
+        return after.Offset - before.Offset >= after.Number - before.Number ? after.Offset - (after.Number - id.Number) : null;
+    }
 
     /// <summary>A record of a transaction exists only if the transaction was committed.</summary>
     public Outcome OutcomeOf(Produced produced)
