@@ -25,6 +25,15 @@ public static class SupportedFeatures
         ("transaction.version", 0, 2),
     ];
 
+    /// <summary>
+    /// Our own feature, for what an older release of LogCluster would misread. Level 1 has the tails of dead-letter outboxes. Kafka refuses
+    /// a cluster with a feature that it does not know, so the level is stored in a tagged field, and only our tools are told of it.
+    /// </summary>
+    public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, 1);
+
+    /// <summary><see cref="All"/>, and then <see cref="Own"/>.</summary>
+    public static IReadOnlyList<(string Name, short Min, short Max)> WithOwn { get; } = [.. All, Own];
+
     public static bool Contains(string feature, short level) =>
-        All.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
+        WithOwn.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 }

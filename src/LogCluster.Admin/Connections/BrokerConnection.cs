@@ -128,7 +128,9 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>All features of the broker. <see cref="Versions"/> lacks those that may be at level 0: version 3 cannot say that.</summary>
     public async Task<ApiVersionsResponse> DescribeFeaturesAsync()
     {
-        using var response = await SendAsync(Introduction(_access.ClientId));
+        var request = Introduction(_access.ClientId);
+        request.WantsProgram = true;
+        using var response = await SendAsync(request);
         return response.Body;
     }
 

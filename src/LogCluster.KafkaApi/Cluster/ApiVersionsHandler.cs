@@ -35,27 +35,29 @@ public sealed class ApiVersionsHandler(
         if (request.ClusterId is not null && !isController && (request.ClusterId, request.NodeId) != (clusterId, self.Value))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.RebootstrapRequired });
         var image = metadata.Current;
+        var supported = request.WantsProgram ? SupportedFeatures.WithOwn : SupportedFeatures.All;
+        var finalized =
+            request.WantsProgram && image.OwnLevel > 0
+                ? Finalized(image).SetItem(SupportedFeatures.Own.Name, image.OwnLevel)
+                : Finalized(image);
         return new(
             new ApiVersionsResponse
             {
                 ApiKeys = [.. context.Table.Offered.Select(ApiTable.Describe)],
                 SupportedFeatures =
                 [
-                    .. SupportedFeatures
-                        .All.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4))
-                        .Select(Describe),
+                    .. supported.Where(feature => feature.Max > 0 && (feature.Min > 0 || context.Version >= 4)).Select(Describe),
                 ],
                 LogClusterVersion = request.WantsProgram ? version : "",
                 FinalizedFeaturesEpoch = image.NextOffset - 1,
                 FinalizedFeatures =
                 [
-                    .. Finalized(image)
-                        .Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
-                        {
-                            Name = feature.Key,
-                            MinVersionLevel = feature.Value,
-                            MaxVersionLevel = feature.Value,
-                        }),
+                    .. finalized.Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
+                    {
+                        Name = feature.Key,
+                        MinVersionLevel = feature.Value,
+                        MaxVersionLevel = feature.Value,
+                    }),
                 ],
             }
         );

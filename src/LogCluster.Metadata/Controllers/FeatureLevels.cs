@@ -39,6 +39,9 @@ public static class FeatureLevels
 
     public const short KRaftVersionMax = 1;
 
+    /// <summary>From this level of <see cref="SupportedFeatures.Own"/> on, the outbox of a stuck target may store a tail.</summary>
+    public const short OutboxTailsOwnLevel = 1;
+
     /// <summary>
     /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
     /// node.
@@ -71,6 +74,15 @@ public static class FeatureLevels
         record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
             ? throw FaultOf([new(newer.Name, newer.FeatureLevel)])!
             : record;
+
+    /// <summary>The record that sets <see cref="SupportedFeatures.Own"/>. To Kafka it only repeats the metadata.version.</summary>
+    internal static FeatureLevelRecord RecordOfOwn(short level, short metadataVersion) =>
+        new()
+        {
+            Name = MetadataVersionName,
+            FeatureLevel = metadataVersion,
+            OwnLevel = level,
+        };
 
     private static short HighestOf(string feature) => SupportedFeatures.All.FirstOrDefault(known => known.Name == feature).Max;
 
@@ -136,6 +148,12 @@ internal static class BootstrapRecords
             );
         }
 
-        return [.. given, .. defaults.FirstUsers, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
+        // A new cluster has no older release to go back to.
+        var withOwnLevel = given.Select(record =>
+            record is FeatureLevelRecord { Name: FeatureLevels.MetadataVersionName } version
+                ? FeatureLevels.RecordOfOwn(SupportedFeatures.Own.Max, version.FeatureLevel)
+                : record
+        );
+        return [.. withOwnLevel, .. defaults.FirstUsers, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
     }
 }

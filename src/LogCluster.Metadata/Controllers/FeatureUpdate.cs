@@ -31,8 +31,13 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             if (FaultOf(update.Feature, update.MaxVersionLevel, type) is { } fault)
                 return new(Reject(fault), []);
             response.Results.Add(new() { Feature = update.Feature, ErrorMessage = "NONE" });
-            if (update.Feature != FeatureLevels.KRaftVersionName && LevelOf(update.Feature) != update.MaxVersionLevel)
-                records.Add(new FeatureLevelRecord { Name = update.Feature, FeatureLevel = update.MaxVersionLevel });
+            if (update.Feature == FeatureLevels.KRaftVersionName || LevelOf(update.Feature) == update.MaxVersionLevel)
+                continue;
+            records.Add(
+                update.Feature == SupportedFeatures.Own.Name
+                    ? FeatureLevels.RecordOfOwn(update.MaxVersionLevel, metadataVersion)
+                    : new() { Name = update.Feature, FeatureLevel = update.MaxVersionLevel }
+            );
         }
 
         return new(response, request.ValidateOnly ? [] : [.. records, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]);
@@ -41,7 +46,9 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     private NodeId Controller => defaults.Self;
 
     private short LevelOf(string feature) =>
-        feature == FeatureLevels.KRaftVersionName ? quorum.KRaftVersion : image.Features.GetValueOrDefault(feature);
+        feature == FeatureLevels.KRaftVersionName ? quorum.KRaftVersion
+        : feature == SupportedFeatures.Own.Name ? image.OwnLevel
+        : image.Features.GetValueOrDefault(feature);
 
     private string? FaultOf(string feature, short level, sbyte type)
     {
@@ -50,7 +57,7 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             return invalid + "The controller does not support the given upgrade type.";
         if (level < 0)
             return invalid + "A feature version cannot be less than 0.";
-        var supported = SupportedFeatures.All.FirstOrDefault(known => known.Name == feature);
+        var supported = SupportedFeatures.WithOwn.FirstOrDefault(known => known.Name == feature);
         if (supported.Name is null)
             return invalid + $"Local controller {Controller} does not support this feature.";
         if (level < supported.Min || level > supported.Max)

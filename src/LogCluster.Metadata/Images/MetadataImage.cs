@@ -37,6 +37,9 @@ public sealed record MetadataImage
     public ImmutableSortedDictionary<string, short> Features { get; init; } =
         ImmutableSortedDictionary.Create<string, short>(StringComparer.Ordinal);
 
+    /// <summary>The finalized level of <see cref="SupportedFeatures.Own"/>, which is not among the <see cref="Features"/>.</summary>
+    public short OwnLevel { get; init; }
+
     /// <summary>The first producer id that no broker has received yet (KIP-730).</summary>
     public long NextProducerId { get; init; }
 

@@ -122,6 +122,7 @@ public sealed class MetadataImageBuilder
                         feature.FeatureLevel == 0
                             ? _image.Features.Remove(feature.Name)
                             : _image.Features.SetItem(feature.Name, feature.FeatureLevel),
+                    OwnLevel = feature.OwnLevel < 0 ? _image.OwnLevel : feature.OwnLevel,
                 };
                 break;
             case ProducerIdsRecord producerIds:

@@ -16,7 +16,13 @@ public static class MetadataImageRecords
     {
         // Features come first, because they determine the record versions of the rest.
         foreach (var (name, level) in image.Features)
-            yield return new FeatureLevelRecord { Name = name, FeatureLevel = level };
+        {
+            var record = new FeatureLevelRecord { Name = name, FeatureLevel = level };
+            if (name == MetadataVersions.FeatureName && image.OwnLevel > 0)
+                record.OwnLevel = image.OwnLevel;
+            yield return record;
+        }
+
         foreach (var broker in image.Brokers.Values)
             yield return Broker(broker);
         foreach (var controller in image.Controllers.Values)

@@ -306,7 +306,7 @@ public sealed record BrokerIdentity(
             ClusterId = ClusterId,
             IncarnationId = IncarnationId,
             Listeners = [.. Endpoints.Select(endpoint => endpoint.ToWire())],
-            Features = [.. SupportedFeatures.All.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name))],
+            Features = [.. SupportedFeatures.WithOwn.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name))],
             Rack = Rack,
             LogDirs = [.. directories],
             PreviousBrokerEpoch = PreviousEpoch,

@@ -66,7 +66,7 @@ internal sealed class ControllerRegistration(
                     Listeners = [.. settings.ControllerEndpoints.Select(ListenerOf)],
                     Features =
                     [
-                        .. SupportedFeatures.All.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name)),
+                        .. SupportedFeatures.WithOwn.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name)),
                     ],
                 }
             );

@@ -78,7 +78,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Adds a letter to the list. False if it belongs in the tail.</summary>
     public bool TryList(long offset)
     {
-        if (_tail.Count > 0 || (IsStuck && state.Offsets.Count >= LettersPerBatch))
+        if (_tail.Count > 0 || (router.MayUseTails && IsStuck && state.Offsets.Count >= LettersPerBatch))
             return false;
         if (IsEmpty)
             _progressMs = Node.MonotonicMs;

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Queues;
 using LogCluster.Messaging.Shipping;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
@@ -33,7 +34,7 @@ namespace LogCluster.QueueService.Forwarding;
 internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueStore store, ForwardServices services, Action wake)
 {
     private const int RetryPauseMs = 200;
-    private const int RightsCheckMs = 1_000;
+    private const int MetadataCheckMs = 1_000;
 
     /// <summary>A client waits no longer for the letters that it has caused.</summary>
     private const int ArrivalMsMax = 2_000;
@@ -77,12 +78,22 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>The memory of the batches that are on their way.</summary>
     public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues);
 
+    /// <summary>
+    /// Release 0.9.0 would send the letters of a tail again. So until the upgrade is finalized, outboxes list all letters.
+    /// </summary>
+    public bool MayUseTails => Node.Image.OwnLevel >= FeatureLevels.OutboxTailsOwnLevel;
+
     private AmqpContext Node => services.Node;
 
     private OnwardRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
 
     /// <summary>The entries of the outboxes that are not stuck.</summary>
     private int MovingCount => _outboxes.Values.Sum(outbox => outbox.IsStuck ? 0 : outbox.Listed.Count);
+
+    /// <summary>
+    /// The further entries that the outboxes may list. Without tails a stuck outbox counts too, and may stop the routing.
+    /// </summary>
+    private int Room => MovingEntriesMax - (MayUseTails ? MovingCount : _outboxes.Values.Sum(outbox => outbox.Listed.Count));
 
     /// <summary>Takes over the outboxes of the former leader, without the letters that a reset or a truncation has ended.</summary>
     public void Attach(DeliveryWindow window)
@@ -208,7 +219,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             RouteSome();
         if (Steps.RunAll())
             _window.Dead.HasChanges = true;
-        var dueMs = _denied.Count > 0 ? Math.Max(_denial.RetryAtMs, Node.MonotonicMs + RightsCheckMs) : long.MaxValue;
+        var dueMs = _denied.Count > 0 ? Math.Max(_denial.RetryAtMs, Node.MonotonicMs + MetadataCheckMs) : long.MaxValue;
         foreach (var (key, outbox) in _outboxes)
         {
             outbox.Start();
@@ -219,13 +230,14 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         ReportObstacle();
         TakeLetters();
+        // The end of an upgrade makes room, and sends no signal.
+        if (Room <= 0 && !MayUseTails)
+            dueMs = Math.Min(dueMs, Node.MonotonicMs + MetadataCheckMs);
         return Math.Min(dueMs, NextRouteMs());
     }
 
     private long NextRouteMs() =>
-        _unrouted.TryPeek(out var first) && MovingCount < MovingEntriesMax
-            ? Math.Max(_routeAtMs, _letters[first].NotBeforeMs)
-            : long.MaxValue;
+        _unrouted.TryPeek(out var first) && Room > 0 ? Math.Max(_routeAtMs, _letters[first].NotBeforeMs) : long.MaxValue;
 
     /// <summary>The letters keep their order. Many are tried less often, because each must be read again.</summary>
     private void RetryDenied()
@@ -239,7 +251,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private void RouteSome()
     {
         const int DeniedPerRetryMs = 10;
-        var (route, monotonicMs, room) = (Route, Node.MonotonicMs, MovingEntriesMax - MovingCount);
+        var (route, monotonicMs, room) = (Route, Node.MonotonicMs, Room);
         var (acls, topologyVersion) = (Node.Image.Acls, services.Topology.Version);
         var (readBytes, writtenBytes) = (0L, 0L);
         var due = _unrouted.Take(LettersPerTurn).TakeWhile(offset => _letters[offset].NotBeforeMs <= monotonicMs);

@@ -56,8 +56,8 @@ public static partial class AmqpEvents
     [LoggerMessage(
         EventId = EventIds.AmqpPeerRunsKafka,
         Level = LogLevel.Warning,
-        Message = "Broker {Broker} runs Kafka, so AMQP clients wait for each queue that it leads, "
-            + "and for everything if it leads __amqp_topology"
+        Message = "Broker {Broker} runs Kafka, so AMQP clients cannot use the queues that it leads. "
+            + "If it leads __amqp_topology, they cannot use any queue"
     )]
     public static partial void LogAmqpPeerRunsKafka(this ILogger logger, NodeId broker);
 }

@@ -82,6 +82,8 @@ public sealed class AmqpResetTests : IDisposable
     [Theory]
     [InlineData(0, 3)]
     [InlineData(3, 3)]
+    [InlineData(0, 3_000)]
+    [InlineData(3, 3_000)]
     public void Dead_letters_that_a_reset_passes_arrive_once(int priorityMax, int deadCount)
     {
         _node.Create("narrow", ("max.message.bytes", "70"));

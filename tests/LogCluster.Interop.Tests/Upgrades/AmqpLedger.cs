@@ -11,14 +11,13 @@ internal sealed class AmqpLedger
     private readonly HashSet<(string Queue, string Id)> _delivered = [];
     private readonly HashSet<(string Queue, string Id)> _settled = [];
     private readonly List<(string Queue, string Id)> _doubled = [];
-    private readonly HashSet<(string Queue, string Id)> _excused = [];
     private int _redeliveryCount;
 
     /// <summary>The messages that a queue owes, and that its consumer has neither acknowledged nor rejected.</summary>
     public string[] Missing => Read(() => Describe(_owed.Except(_settled)));
 
-    /// <summary>The messages that have come again without the flag <c>redelivered</c>, and without an excuse.</summary>
-    public string[] Doubled => Read(() => Describe(_doubled.Except(_excused)));
+    /// <summary>The messages that have come again without the flag <c>redelivered</c>.</summary>
+    public string[] Doubled => Read(() => Describe(_doubled));
 
     public string[] MissingIn(params string[] queues) =>
         Read(() => Describe(_owed.Except(_settled).Where(message => queues.Contains(message.Queue))));
@@ -29,13 +28,6 @@ internal sealed class AmqpLedger
     {
         lock (_lock)
             _owed.Add((queue, id));
-    }
-
-    /// <summary>Allows further copies in a queue, of the messages that it has delivered and that another one has not.</summary>
-    public void ExcuseCopies(string queue, string stuckQueue)
-    {
-        lock (_lock)
-            _excused.UnionWith(_delivered.Where(message => message.Queue == queue && !_delivered.Contains((stuckQueue, message.Id))));
     }
 
     public void OnDelivered(string queue, string id, bool isRedelivered)
@@ -59,8 +51,7 @@ internal sealed class AmqpLedger
 
     public override string ToString() =>
         Read(() =>
-            $"{_owed.Count} owed, {Missing.Length} missing, {Doubled.Length} doubled, {_doubled.Count(_excused.Contains)} excused copies, "
-            + $"{_redeliveryCount} repeated with the flag; "
+            $"{_owed.Count} owed, {Missing.Length} missing, {Doubled.Length} doubled, {_redeliveryCount} repeated with the flag; "
             + string.Join(", ", _owed.CountBy(message => message.Queue).Select(queue => $"{queue.Key} {queue.Value}"))
         );
 

@@ -107,9 +107,6 @@ internal sealed class AmqpLoad(string[] uris) : IAsyncDisposable
         string[] Rest() => [.. Ledger.Missing.Intersect(owed)];
     }
 
-    /// <summary>Release 0.9.0 sends the letters that wait for a stuck target to all their targets again; see decision 0024.</summary>
-    public void ExcuseWaitingLetters() => Ledger.ExcuseCopies(Near, stuckQueue: Far);
-
     /// <summary>Stops the publishers, and completes when the consumers have emptied all queues or have had their time.</summary>
     public async Task DrainAsync()
     {

@@ -123,7 +123,6 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
             // The target stays stuck from the upgrade to the way back, so each program finds the waiting letters of the other one.
             if (roll == 2)
             {
-                load.ExcuseWaitingLetters();
                 fourth.Resume();
                 await load.WaitForTargetsAsync();
             }

@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Tests.Controllers;
 
@@ -95,6 +96,29 @@ public sealed class FeatureTests
             fixture.Image.Features.Keys
         );
         Assert.Equal("2", fixture.Image.ConfigsOf(ConfigResource.AllBrokers)[MinInSyncReplicas]);
+    }
+
+    [Fact]
+    public void Our_own_level_waits_for_every_broker_and_is_no_feature_to_Kafka()
+    {
+        const sbyte SafeDowngrade = 2;
+        var (fixture, own) = (new ControllerFixture(Defaults()), SupportedFeatures.Own);
+        fixture.Run(fixture.Controller.Bootstrap());
+        Assert.Equal(1, fixture.Image.OwnLevel);
+        Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 0, SafeDowngrade).ErrorCode);
+        Assert.Equal(0, fixture.Image.OwnLevel);
+
+        var registration = ControllerFixture.Registration(1);
+        fixture.Register(registration);
+        Assert.Contains("Broker 1 does not support this feature", Update(fixture, own.Name, 1).ErrorMessage, StringComparison.Ordinal);
+        registration.Features.Add(new FeatureRange(own.Min, own.Max).ToWire(own.Name));
+        fixture.Register(registration);
+        Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 1).ErrorCode);
+
+        Assert.Equal((1, MetadataVersions.Newest), (fixture.Image.OwnLevel, fixture.Image.MetadataVersion));
+        Assert.DoesNotContain(fixture.Log.OfType<FeatureLevelRecord>(), record => record.Name == own.Name);
+        Assert.Single(MetadataImageRecords.Of(fixture.Image).OfType<FeatureLevelRecord>(), record => record.OwnLevel == 1);
+        Assert.Equal(ErrorCode.None, fixture.Register(ControllerFixture.Registration(2)).ErrorCode);
     }
 
     [Fact]
