@@ -1,3 +1,4 @@
+using System.Globalization;
 using LogCluster.LoadGenerator;
 using LogCluster.LoadGenerator.Clusters;
 using LogCluster.LoadGenerator.Compaction;
@@ -44,6 +45,8 @@ if (Array.IndexOf(args, "scale") is var scale and > 0)
     return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
 if (Array.IndexOf(args, "memory") is var memory and > 0)
     return await MemorySuite.RunAsync(args[0], args[(memory + 1)..]);
+if (args is [_, HostileTenant.Name, var port, .. var attacks])
+    return await new HostileTenant(int.Parse(port, CultureInfo.InvariantCulture)).RunAsync(attacks);
 if (Array.IndexOf(args, "flushes") is var flushes and > 0)
     return await FlushSuite.RunAsync(SuiteOptions.Parse(args[..flushes]), args[(flushes + 1)..]);
 if (Array.IndexOf(args, "workloads") is var workloads and > 0)

@@ -5,19 +5,24 @@ namespace LogCluster.LoadGenerator.Memory;
 
 /// <summary>
 /// A node with 512 MiB serves a <see cref="Crowd"/>, which then goes away without a word. Last, the node restarts on what the crowd has
-/// left. Prints Markdown. The exit code is 1 if the node exceeds its memory or reports a failure.
+/// left. The <see cref="NeighborSuite"/> follows. Prints Markdown. The exit code is 1 if a node exceeds its memory or reports a failure.
 /// </summary>
 internal static class MemorySuite
 {
     private const int Port = 24_592;
     private const int LimitMegabytes = 512;
 
-    private static readonly HttpClient Http = new();
-
-    /// <param name="args">The seconds of all phases together.</param>
+    /// <param name="args">The seconds of each part, and then "crowd" or "neighbor" for only that part.</param>
     public static async Task<int> RunAsync(string server, string[] args)
     {
-        var tenth = TimeSpan.FromSeconds(args is [var seconds] ? int.Parse(seconds, CultureInfo.InvariantCulture) : 600) / 10;
+        var duration = TimeSpan.FromSeconds(args is [var seconds, ..] ? int.Parse(seconds, CultureInfo.InvariantCulture) : 600);
+        var fits = args is [_, "neighbor"] || await RunCrowdAsync(server, duration / 10);
+        fits &= args is [_, "crowd"] || await NeighborSuite.RunAsync(server, duration);
+        return fits ? 0 : 1;
+    }
+
+    private static async Task<bool> RunCrowdAsync(string server, TimeSpan tenth)
+    {
         // In a container, the runtime gives the heap three quarters of the limit.
         Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", $"{LimitMegabytes * 3 / 4 << 20:x}");
         await using var node = new LogClusterBroker(server, Port)
@@ -48,36 +53,30 @@ internal static class MemorySuite
         (await CrowdClient.ConnectAsync(Port)).Dispose();
         await Task.Delay(tenth / 2);
         fits &= await MeasureAsync(node, "after a restart", tenth, hasQuietProducer: false);
-        Console.WriteLine($"\nThe crowd's work: {crowd.Tally}.");
-        return fits ? 0 : 1;
+        Console.WriteLine($"\nThe crowd's work: {crowd.Tally}.\n");
+        return fits;
     }
 
     private static async Task<bool> MeasureAsync(LogClusterBroker node, string phase, TimeSpan duration, bool hasQuietProducer)
     {
-        var metricsBefore = await MetricsAsync();
+        var metricsBefore = await NodeMetrics.ReadAsync(Port + 2);
         var (before, ioBefore, clock) = (node.Figures, FileBytesOf(node), Stopwatch.StartNew());
         var latencies = new Latencies();
         await (hasQuietProducer ? ProduceQuietlyAsync(duration, latencies) : Task.Delay(duration));
         var (after, ioAfter, seconds) = (node.Figures, FileBytesOf(node), clock.Elapsed.TotalSeconds);
-        var metrics = await MetricsAsync();
-        var usedUp = metrics.Keys.Where(name =>
-            name.StartsWith("logcluster_budget_shortages", StringComparison.Ordinal) && Growth(name) > 0
-        );
+        var metrics = await NodeMetrics.ReadAsync(Port + 2);
         Console.WriteLine(
             $"| {phase}, {seconds:F0} s | {after.ResidentMegabytes:F0} ({after.PeakMegabytes:F0}) "
                 + $"| {(after.CpuSeconds - before.CpuSeconds) / seconds:P1} "
                 + $"| {(ioAfter.Read - ioBefore.Read) / 1e6 / seconds:F2}, {(ioAfter.Written - ioBefore.Written) / 1e6 / seconds:F2} "
                 + $"| {Growth("dotnet_gc_pause_seconds_total"):F2} s "
                 + $"| {(hasQuietProducer ? $"{latencies.At(0.99):F1}, {latencies.At(1):F0} ms" : "")} "
-                + $"| {string.Join(", ", usedUp.Select(name => name.Split('"')[1]))} |"
+                + $"| {metrics.ShortagesSince(metricsBefore)} |"
         );
-        var failures = metrics
-            .Where(one => one.Key.StartsWith("logcluster_failures_total", StringComparison.Ordinal) && one.Value > 0)
-            .ToList();
-        failures.ForEach(failure => Console.Error.WriteLine($"{failure.Key} is {failure.Value}."));
-        return after.PeakMegabytes <= LimitMegabytes && failures.Count == 0;
+        metrics.Failures.ForEach(Console.Error.WriteLine);
+        return after.PeakMegabytes <= LimitMegabytes && metrics.Failures is [];
 
-        double Growth(string name) => metrics[name] - metricsBefore.GetValueOrDefault(name);
+        double Growth(string name) => metrics[name] - metricsBefore[name];
     }
 
     /// <summary>About a hundred records a second, one at a time.</summary>
@@ -88,18 +87,10 @@ internal static class MemorySuite
             await latencies.TimeAsync(() => client.ProduceAsync(Crowd.QuietTopic, new(), recordCount: 1));
     }
 
-    private static async Task<Dictionary<string, double>> MetricsAsync() =>
-        (await Http.GetStringAsync(new Uri($"http://127.0.0.1:{Port + 2}/metrics")))
-            .Split('\n')
-            .Where(line => line is [not '#', ..])
-            .ToDictionary(line => line[..line.LastIndexOf(' ')], LastNumberOf, StringComparer.Ordinal);
-
     /// <summary>Includes what the page cache has served.</summary>
     private static (double Read, double Written) FileBytesOf(LogClusterBroker node)
     {
         var lines = File.ReadAllLines($"/proc/{node.ProcessId}/io");
-        return (LastNumberOf(lines[0]), LastNumberOf(lines[1]));
+        return (NodeMetrics.LastNumberOf(lines[0]), NodeMetrics.LastNumberOf(lines[1]));
     }
-
-    private static double LastNumberOf(string line) => double.Parse(line[line.LastIndexOf(' ')..], CultureInfo.InvariantCulture);
 }

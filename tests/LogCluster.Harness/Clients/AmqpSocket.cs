@@ -41,9 +41,10 @@ public sealed class AmqpSocket : IDisposable
     /// <summary>So many publishes, from the first on, are confirmed.</summary>
     public long ConfirmedCount { get; private set; }
 
-    /// <summary>Logs in as guest, without heartbeats.</summary>
-    public static async Task<AmqpSocket> ConnectAsync(string address, int port)
+    /// <summary>Logs in, by default as guest, and asks for no heartbeats.</summary>
+    public static async Task<AmqpSocket> ConnectAsync(string address, int port, AmqpLogin? login = null)
     {
+        var (user, password, virtualHost) = login ?? new("guest", "guest", "/");
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
@@ -51,9 +52,9 @@ public sealed class AmqpSocket : IDisposable
             var client = new AmqpSocket(socket);
             client._output.Write("AMQP\0\0\x09\x01"u8);
             await client.UntilAsync(() => client._response is not null);
-            await client.CallAsync(Method.StartOk, [.. Long(""), .. Short("PLAIN"), .. Long("\0guest\0guest"), .. Short("en_US")]);
+            await client.CallAsync(Method.StartOk, [.. Long(""), .. Short("PLAIN"), .. Long($"\0{user}\0{password}"), .. Short("en_US")]);
             client.Write(Method.TuneOk, [0, 1, 0, 2, 0, 0, 0, 0]);
-            await client.CallAsync(Method.Open, [.. Short("/"), 0, 0]);
+            await client.CallAsync(Method.Open, [.. Short(virtualHost), 0, 0]);
             await client.CallAsync(Method.OpenChannel, [0]);
             return client;
         }
@@ -118,6 +119,14 @@ public sealed class AmqpSocket : IDisposable
         WriteInt64BigEndian(message.Frames.AsSpan(message.NumberAt), number);
         _output.Write(message.Frames);
         PublishedCount++;
+    }
+
+    /// <summary>Sends the method and the header of a publish, but not its body.</summary>
+    public ValueTask AnnounceAsync(string queue, int bodyBytes)
+    {
+        var message = Template(queue, bodyBytes);
+        _output.Write(message.Frames.AsSpan(..(message.NumberAt - HeaderBytes)));
+        return FlushAsync();
     }
 
     public void Acknowledge(AmqpDelivery delivery)
@@ -250,5 +259,7 @@ public sealed class AmqpSocket : IDisposable
 
 /// <summary>The frames of a publish. Each use writes its number into them, so only one client may use it at a time.</summary>
 public sealed record AmqpTemplate(byte[] Frames, int NumberAt);
+
+public sealed record AmqpLogin(string User, string Password, string VirtualHost);
 
 public readonly record struct AmqpDelivery(string Queue, long Tag, bool IsRedelivered, long Number);

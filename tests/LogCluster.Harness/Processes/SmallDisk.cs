@@ -3,8 +3,6 @@ namespace LogCluster.Harness.Processes;
 /// <summary>A separate file system that a test can fill. Without the right to mount it, the disk is never filled.</summary>
 public sealed class SmallDisk : IAsyncDisposable
 {
-    private const int Megabytes = 256;
-
     private SmallDisk(string path, bool isMounted) => (Path, IsMounted) = (path, isMounted);
 
     public string Path { get; }
@@ -13,10 +11,10 @@ public sealed class SmallDisk : IAsyncDisposable
 
     private string Ballast => System.IO.Path.Combine(Path, "ballast");
 
-    public static async Task<SmallDisk> CreateAsync()
+    public static async Task<SmallDisk> CreateAsync(int megabytes = 256)
     {
         var path = Directory.CreateTempSubdirectory("logcluster-disk-").FullName;
-        var (exitCode, _, _) = await new Tool("mount", "-t", "tmpfs", "-o", $"size={Megabytes}m", "tmpfs", path).TryAsync();
+        var (exitCode, _, _) = await new Tool("mount", "-t", "tmpfs", "-o", $"size={megabytes}m", "tmpfs", path).TryAsync();
         return new SmallDisk(path, exitCode == 0);
     }
 
