@@ -32,7 +32,7 @@ internal sealed class HostileTenant(int port)
 
     public static string[] Attacks { get; } = [.. All.Select(attack => attack.Name)];
 
-    public static AmqpLogin LoginOf(string tenant) => new(tenant, $"{tenant}-password", VirtualHost: tenant);
+    public static AmqpAccount AccountOf(string tenant) => new(tenant, $"{tenant}-password", VirtualHost: tenant);
 
     /// <summary>Disposing kills the process, so the tenant goes away without a word.</summary>
     public static NodeProcess Start(int port, string[] attacks) =>
@@ -127,7 +127,7 @@ internal sealed class HostileTenant(int port)
         {
             while (sockets.Count < 50)
             {
-                sockets.Add(await AmqpSocket.ConnectAsync("127.0.0.1", port, LoginOf(Name)));
+                sockets.Add(await AmqpSocket.ConnectAsync("127.0.0.1", port, AccountOf(Name)));
                 await sockets[^1].AnnounceAsync("nowhere", Body.Length);
             }
 
@@ -168,7 +168,7 @@ internal sealed class HostileTenant(int port)
     private Task<IConnection> ConnectAsync() =>
         new ConnectionFactory
         {
-            Uri = new($"amqp://{Name}:{LoginOf(Name).Password}@127.0.0.1:{port}/{Name}"),
+            Uri = new($"amqp://{Name}:{AccountOf(Name).Password}@127.0.0.1:{port}/{Name}"),
             AutomaticRecoveryEnabled = false,
         }.CreateConnectionAsync();
 }

@@ -30,7 +30,7 @@ internal static class NeighborSuite
         Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", null);
         (await CrowdClient.ConnectAsync(Port)).Dispose();
         await CreateTenantsAsync();
-        using var quiet = await AmqpSocket.ConnectAsync("127.0.0.1", AmqpPort, HostileTenant.LoginOf(Quiet));
+        using var quiet = await AmqpSocket.ConnectAsync("127.0.0.1", AmqpPort, HostileTenant.AccountOf(Quiet));
         await quiet.DeclareAsync(Quiet, "classic");
         await quiet.SelectConfirmsAsync();
         await quiet.ConsumeAsync(Quiet, prefetch: 10);
@@ -95,7 +95,7 @@ internal static class NeighborSuite
     {
         foreach (var tenant in new[] { Quiet, HostileTenant.Name })
             await new Tool(Executables.Logctl, "-b", $"127.0.0.1:{Port}", "tenants", "create", tenant, "--new-password-file", "-").RunAsync(
-                write: input => input.WriteAsync(Encoding.ASCII.GetBytes(HostileTenant.LoginOf(tenant).Password)).AsTask()
+                write: input => input.WriteAsync(Encoding.ASCII.GetBytes(HostileTenant.AccountOf(tenant).Password)).AsTask()
             );
     }
 

@@ -42,9 +42,9 @@ public sealed class AmqpSocket : IDisposable
     public long ConfirmedCount { get; private set; }
 
     /// <summary>Logs in, by default as guest, and asks for no heartbeats.</summary>
-    public static async Task<AmqpSocket> ConnectAsync(string address, int port, AmqpLogin? login = null)
+    public static async Task<AmqpSocket> ConnectAsync(string address, int port, AmqpAccount? account = null)
     {
-        var (user, password, virtualHost) = login ?? new("guest", "guest", "/");
+        var (user, password, virtualHost) = account ?? new("guest", "guest", "/");
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
@@ -260,6 +260,6 @@ public sealed class AmqpSocket : IDisposable
 /// <summary>The frames of a publish. Each use writes its number into them, so only one client may use it at a time.</summary>
 public sealed record AmqpTemplate(byte[] Frames, int NumberAt);
 
-public sealed record AmqpLogin(string User, string Password, string VirtualHost);
+public sealed record AmqpAccount(string User, string Password, string VirtualHost);
 
 public readonly record struct AmqpDelivery(string Queue, long Tag, bool IsRedelivered, long Number);
