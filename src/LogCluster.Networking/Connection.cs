@@ -26,6 +26,8 @@ public sealed partial class Connection : IDisposable
     private readonly OffsetMonitor _completed;
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MemoryBudget _responseBudget;
+    private MemoryBudget? _requestShare;
+    private MemoryBudget? _responseShare;
 
     /// <summary>Guards the next three fields, because any thread may push a frame.</summary>
     private readonly Lock _posting = new();
@@ -72,8 +74,24 @@ public sealed partial class Connection : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
-    /// <summary>The peer as its certificate or its last login names it.</summary>
-    public Caller Caller { get; internal set; }
+    /// <summary>The peer as its certificate or its last login names it. Its frames count in the shares of that user.</summary>
+    public Caller Caller
+    {
+        get;
+        internal set
+        {
+            var isNewUser = field is not null && !ReferenceEquals(field, value) && field.Principal != value.Principal;
+            field = value;
+            if (!isNewUser)
+                return;
+            _requestShare = _limits.RequestBudget.ShareOf(value.Principal);
+            _responseBudget = _responseShare = _limits.ResponseBudget.ShareOf(value.Principal);
+            _channel.UseReceiveBudget(_requestShare);
+        }
+    }
+
+    /// <summary>The bytes that the connections of its user wait for; 0 without a user.</summary>
+    internal long AwaitedByUserBytes => (_requestShare?.AwaitedBytes ?? 0) + (_responseShare?.AwaitedBytes ?? 0);
 
     /// <summary>Completes, but never fails, when the connection has closed. Requests may still be running.</summary>
     public Task Closed => _closed.Task;
@@ -249,7 +267,7 @@ public sealed partial class Connection : IDisposable
                 continue;
             }
 
-            if (_responseBudget.AwaitedBytes > 0)
+            if (_responseBudget.IsExhausted)
                 await WaitForMemoryAsync(frame);
             var reply = Guard is null ? null : await InspectAsync(Guard, frame);
             // Only the login shows whether the peer is a node.

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Networking;
@@ -194,16 +195,25 @@ public sealed partial class ConnectionServer(
                     connection.Dispose();
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)
                     Close(connection, "its request stopped arriving");
-                else if (awaitedBytes > 0 && watch.Slow > current.StallMaxWhenShort && connection.HeldBytes > 0)
+                else if (
+                    awaitedBytes + connection.AwaitedByUserBytes > 0
+                    && watch.Slow > current.StallMaxWhenShort
+                    && connection.HeldBytes > 0
+                )
                     stuck.Add((connection, watch.Slow));
             }
         }
 
+        // A user that waits for its own share loses only its own connections.
+        var awaitedByUser = new Dictionary<Principal, long>();
+        stuck.ForEach(candidate => awaitedByUser.TryAdd(candidate.Connection.Caller.Principal, candidate.Connection.AwaitedByUserBytes));
         foreach (var (connection, _) in stuck.OrderByDescending(candidate => candidate.Stalled))
         {
-            if (awaitedBytes <= 0)
-                return;
+            var user = connection.Caller.Principal;
+            if (awaitedBytes <= 0 && awaitedByUser.GetValueOrDefault(user) <= 0)
+                continue;
             awaitedBytes -= connection.HeldBytes;
+            awaitedByUser[user] = awaitedByUser.GetValueOrDefault(user) - connection.HeldBytes;
             Close(connection, "memory is exhausted and it was stuck the longest");
         }
     }

@@ -27,7 +27,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     /// <summary>When a message that is arriving is overdue, on the monotonic clock. From any thread.</summary>
     public long ContentDueMs =>
         Volatile.Read(ref _incompleteSinceMs) is not long.MaxValue and var sinceMs
-            ? sinceMs + (session.Inflow.Budget.AwaitedBytes > 0 ? ContentMsMaxWhenShort : ContentMsMax)
+            ? sinceMs + (session.Inflow.Budget.IsExhausted ? ContentMsMaxWhenShort : ContentMsMax)
             : long.MaxValue;
 
     /// <summary>Whether a frame has come since the last call. From any thread.</summary>

@@ -1,38 +1,87 @@
+using System.Collections.Concurrent;
+using LogCluster.Core.Security;
+
 namespace LogCluster.Core.Buffers;
 
 /// <summary>
-/// A named limit for memory that many owners share, such as all requests in memory. Granted in the order of the calls. An amount above the
-/// whole budget is granted when no other owner holds memory, so that one large request always passes. When every owner waits for more, none
-/// could ever release its memory: then the owner that holds most gets what it needs. Thread-safe.
+/// A named limit for memory that many owners use, such as all requests in memory, or one user's share of it. Granted in the order of the
+/// calls. An amount above the whole budget is granted when no other owner holds memory, so that one large request always passes. When every
+/// owner waits for more, none could ever release its memory: then the owner that holds most gets what it needs. Thread-safe.
 /// <para>
-/// Every request passes here, so the lock is only for the queue of waiters. A waiter enters the queue and then looks at the used bytes; a
-/// release changes the used bytes and then looks at the queue. Both steps are interlocked, so at least one of them sees the other.
+/// Work for a client goes through <see cref="ShareOf"/>. A user may hold seven times as much as it leaves free. So a lone user gets seven
+/// eighths, and the next one always finds room. A caller that waits for its user's share holds up no other user.
+/// </para>
+/// <para>
+/// Every request passes here, so the lock is only for the queues of waiters. A waiter enters its queue and then looks at the used bytes; a
+/// release changes the used bytes and then looks for waiters. Both steps are interlocked, so at least one of them sees the other.
 /// </para>
 /// </summary>
-public sealed class MemoryBudget(string name, long limitBytes)
+public sealed class MemoryBudget
 {
-    private readonly Lock _lock = new();
+    private const int TimesFree = 7;
+
+    /// <summary>After so many new users, the budget forgets those that hold nothing.</summary>
+    private const int NewSharesMax = 4_096;
+
+    private readonly MemoryBudget _whole;
+    private readonly Ledger _ledger;
     private readonly LinkedList<Waiter> _waiting = new();
+
+    /// <summary>The sums over <see cref="_waiting"/>.</summary>
+    private long _queuedBytes;
+    private long _heldByWaiters;
+
     private long _usedBytes;
-    private long _awaitedBytes;
-    private long _shortageCount;
 
-    public string Name { get; } = name;
+    public MemoryBudget(string name, long limitBytes) => (Name, LimitBytes, _whole, _ledger) = (name, limitBytes, this, new());
 
-    public long LimitBytes { get; } = limitBytes;
+    private MemoryBudget(MemoryBudget whole) => (Name, LimitBytes, _whole, _ledger) = (whole.Name, whole.LimitBytes, whole, whole._ledger);
+
+    public string Name { get; }
+
+    /// <summary>That of the whole budget, also for a share.</summary>
+    public long LimitBytes { get; }
 
     /// <summary>Memory for small amounts while this budget is exhausted, so that they do not queue behind large ones.</summary>
     public MemoryBudget? Spare { get; init; }
 
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
-    public long FreeBytes => Math.Max(0, LimitBytes - UsedBytes);
+    /// <summary>For a share, the bytes that its user may still take.</summary>
+    public long FreeBytes => Math.Max(0, IsShare ? RoomOf(UsedBytes, LimitBytes - _whole.UsedBytes) : LimitBytes - UsedBytes);
 
-    /// <summary>The bytes that callers wait for, at least 1 for each of them. So it is 0 unless the budget is exhausted.</summary>
-    public long AwaitedBytes => Volatile.Read(ref _awaitedBytes);
+    /// <summary>
+    /// The bytes that callers wait for, at least 1 for each of them. A share counts its own callers. The whole budget leaves out those that
+    /// wait for their share.
+    /// </summary>
+    public long AwaitedBytes => IsShare ? Volatile.Read(ref _queuedBytes) : Volatile.Read(ref _ledger.AwaitedBytes);
 
-    /// <summary>How often a caller had to wait, was refused, or has charged bytes of the last eighth.</summary>
-    public long ShortageCount => Volatile.Read(ref _shortageCount);
+    /// <summary>Whether a new caller would have to queue behind others.</summary>
+    public bool IsExhausted => Volatile.Read(ref _queuedBytes) > 0 || Volatile.Read(ref _ledger.AwaitedBytes) > 0;
+
+    /// <summary>How often a caller of any user had to wait, was refused, or has charged bytes of the last eighth.</summary>
+    public long ShortageCount => Volatile.Read(ref _ledger.ShortageCount);
+
+    private bool IsShare => _whole != this;
+
+    /// <summary>The rule of shares: how many more bytes a user may take. Negative if it holds too much.</summary>
+    /// <param name="freeBytes">What all users together leave free.</param>
+    public static long RoomOf(long userBytes, long freeBytes) => freeBytes - 1 - ((freeBytes + userBytes - 1) / (TimesFree + 1));
+
+    /// <summary>The share of a user, whose bytes also count in the whole. The caller keeps it, and releases the bytes there.</summary>
+    /// <param name="user">Null for the node's own work, which only the whole budget limits.</param>
+    public MemoryBudget ShareOf(Principal? user)
+    {
+        if (user is null)
+            return _whole;
+        if (_ledger.Shares.TryGetValue(user, out var share))
+            return share;
+        lock (_ledger.Lock)
+        {
+            ForgetIdleShares();
+            return _ledger.Shares.GetOrAdd(user, new MemoryBudget(_whole) { Spare = _whole.Spare?.ShareOf(user) });
+        }
+    }
 
     /// <summary>
     /// Completes when the bytes are granted. The caller returns them with <see cref="Release"/>. A cancelled call acquires nothing.
@@ -40,14 +89,17 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <param name="heldBytes">The bytes that the caller already holds, as it cannot wait for itself.</param>
     public ValueTask AcquireAsync(long bytes, long heldBytes = 0, CancellationToken cancellation = default)
     {
-        if (AwaitedBytes == 0 && TryUse(bytes, heldBytes))
+        if (!IsExhausted && FitsShare(bytes, heldBytes) && TryUse(bytes, heldBytes))
             return default;
-        Interlocked.Increment(ref _shortageCount);
-        var waiter = new Waiter(bytes, heldBytes);
-        lock (_lock)
+        Interlocked.Increment(ref _ledger.ShortageCount);
+        Waiter waiter;
+        lock (_ledger.Lock)
         {
+            waiter = new(this, _ledger.NextTicket++, bytes, heldBytes);
+            if (_waiting.Count == 0)
+                _ledger.Queues.Add(this);
             _waiting.AddLast(waiter);
-            Interlocked.Add(ref _awaitedBytes, waiter.AwaitedBytes);
+            Count(waiter, 1);
             GrantWaiting();
         }
 
@@ -57,9 +109,9 @@ public sealed class MemoryBudget(string name, long limitBytes)
     /// <summary>Acquires the bytes only if they are within the limit now, and no other caller waits.</summary>
     public bool TryAcquire(long bytes)
     {
-        if (AwaitedBytes == 0 && TryUse(bytes, heldBytes: null))
+        if (!IsExhausted && FitsShare(bytes, heldBytes: null) && TryUse(bytes, heldBytes: null))
             return true;
-        Interlocked.Increment(ref _shortageCount);
+        Interlocked.Increment(ref _ledger.ShortageCount);
         return false;
     }
 
@@ -70,8 +122,38 @@ public sealed class MemoryBudget(string name, long limitBytes)
     public void Charge(long bytes)
     {
         // Such owners take less and less as the budget fills, so they may never reach its limit.
-        if (Interlocked.Add(ref _usedBytes, bytes) > LimitBytes - (LimitBytes / 8))
-            Interlocked.Increment(ref _shortageCount);
+        if (Add(bytes) > LimitBytes - (LimitBytes / 8))
+            Interlocked.Increment(ref _ledger.ShortageCount);
+    }
+
+    public void Release(long bytes)
+    {
+        var usedBytes = Add(-bytes);
+        Invariant.Check(usedBytes >= 0 && UsedBytes >= 0);
+        if (Volatile.Read(ref _ledger.WaiterCount) == 0)
+            return;
+        lock (_ledger.Lock)
+            GrantWaiting();
+    }
+
+    /// <summary>Returns the used bytes of the whole budget.</summary>
+    private long Add(long bytes)
+    {
+        if (IsShare)
+            Interlocked.Add(ref _usedBytes, bytes);
+        return Interlocked.Add(ref _whole._usedBytes, bytes);
+    }
+
+    private void ForgetIdleShares()
+    {
+        if (++_ledger.NewShareCount < NewSharesMax)
+            return;
+        _ledger.NewShareCount = 0;
+        foreach (var (user, share) in _ledger.Shares)
+        {
+            if (share is { UsedBytes: 0, AwaitedBytes: 0 })
+                _ledger.Shares.TryRemove(user, out _);
+        }
     }
 
     private async ValueTask WaitAsync(Waiter waiter, CancellationToken cancellation)
@@ -82,69 +164,128 @@ public sealed class MemoryBudget(string name, long limitBytes)
 
     private void Cancel(Waiter waiter)
     {
-        lock (_lock)
+        lock (_ledger.Lock)
         {
-            if (!_waiting.Remove(waiter))
+            if (waiter.Granted.Task.IsCompleted)
                 return;
-            Interlocked.Add(ref _awaitedBytes, -waiter.AwaitedBytes);
+            Remove(waiter);
             waiter.Granted.SetCanceled(CancellationToken.None);
             GrantWaiting();
         }
     }
 
-    public void Release(long bytes)
-    {
-        var usedBytes = Interlocked.Add(ref _usedBytes, -bytes);
-        Invariant.Check(usedBytes >= 0);
-        if (AwaitedBytes == 0)
-            return;
-        lock (_lock)
-            GrantWaiting();
-    }
-
     private void GrantWaiting()
     {
-        while (_waiting.First?.Value is { } next)
+        while (FindOldestAllowed(out var awaitedBytes) is var next)
         {
-            if (!TryUse(next.Bytes, next.HeldBytes))
-                break;
-            Wake(next);
+            if (next is null || !next.Budget.TryUse(next.Bytes, next.HeldBytes))
+            {
+                if (next is null || _whole.UsedBytes != _ledger.Queues.Sum(queue => queue._heldByWaiters))
+                {
+                    Volatile.Write(ref _ledger.AwaitedBytes, awaitedBytes);
+                    return;
+                }
+
+                next = _ledger.Queues.SelectMany(queue => queue._waiting).MaxBy(waiter => waiter.HeldBytes)!;
+                next.Budget.Add(next.Bytes);
+            }
+
+            next.Budget.Remove(next);
+            next.Granted.SetResult();
+        }
+    }
+
+    /// <summary>Finds the oldest waiter that its share does not hold back.</summary>
+    /// <param name="awaitedBytes">The bytes that the queues of all such waiters ask for.</param>
+    private Waiter? FindOldestAllowed(out long awaitedBytes)
+    {
+        Waiter? oldest = null;
+        awaitedBytes = 0;
+        foreach (var queue in _ledger.Queues)
+        {
+            var first = queue._waiting.First!.Value;
+            if (!queue.FitsShare(first.Bytes, first.HeldBytes))
+            {
+                if (queue.UsedBytes != queue._heldByWaiters)
+                    continue;
+                first = queue._waiting.MaxBy(waiter => waiter.HeldBytes)!;
+            }
+
+            awaitedBytes += queue._queuedBytes;
+            if (oldest is null || first.Ticket < oldest.Ticket)
+                oldest = first;
         }
 
-        if (_waiting.Count == 0 || UsedBytes != _waiting.Sum(waiter => waiter.HeldBytes))
-            return;
-        var largest = _waiting.MaxBy(waiter => waiter.HeldBytes)!;
-        Interlocked.Add(ref _usedBytes, largest.Bytes);
-        Wake(largest);
+        return oldest;
     }
 
-    private void Wake(Waiter waiter)
+    private void Remove(Waiter waiter)
     {
         _waiting.Remove(waiter);
-        Interlocked.Add(ref _awaitedBytes, -waiter.AwaitedBytes);
-        waiter.Granted.SetResult();
+        if (_waiting.Count == 0)
+            _ledger.Queues.Remove(this);
+        Count(waiter, -1);
     }
+
+    private void Count(Waiter waiter, int sign)
+    {
+        _heldByWaiters += sign * waiter.HeldBytes;
+        Interlocked.Add(ref _queuedBytes, sign * Math.Max(waiter.Bytes, 1));
+        Interlocked.Add(ref _ledger.WaiterCount, sign);
+    }
+
+    /// <param name="heldBytes">A user's only owner of memory may exceed the share; null for a caller that must not.</param>
+    private bool FitsShare(long bytes, long? heldBytes) =>
+        !IsShare || UsedBytes == heldBytes || bytes <= RoomOf(UsedBytes, LimitBytes - _whole.UsedBytes);
 
     /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
     private bool TryUse(long bytes, long? heldBytes)
     {
         while (true)
         {
-            var usedBytes = UsedBytes;
+            var usedBytes = _whole.UsedBytes;
             if (usedBytes != heldBytes && usedBytes + bytes > LimitBytes)
                 return false;
-            if (Interlocked.CompareExchange(ref _usedBytes, usedBytes + bytes, usedBytes) == usedBytes)
-                return true;
+            if (Interlocked.CompareExchange(ref _whole._usedBytes, usedBytes + bytes, usedBytes) == usedBytes)
+                break;
         }
+
+        if (IsShare)
+            Interlocked.Add(ref _usedBytes, bytes);
+        return true;
     }
 
-    private sealed class Waiter(long bytes, long heldBytes)
+    /// <summary>The state that a budget and all its shares have in common.</summary>
+    private sealed class Ledger
     {
-        public long Bytes { get; } = bytes;
+#pragma warning disable MA0069, CA1051 // Interlocked needs fields.
+        public long AwaitedBytes;
+        public long ShortageCount;
+        public int WaiterCount;
+#pragma warning restore MA0069, CA1051
 
-        public long AwaitedBytes => Math.Max(Bytes, 1);
+        public Lock Lock { get; } = new();
 
-        public long HeldBytes { get; } = heldBytes;
+        public ConcurrentDictionary<Principal, MemoryBudget> Shares { get; } = new();
+
+        /// <summary>The whole budget and the shares, as far as they have waiters.</summary>
+        public List<MemoryBudget> Queues { get; } = [];
+
+        public long NextTicket { get; set; }
+
+        /// <summary>Since idle shares were last forgotten.</summary>
+        public int NewShareCount { get; set; }
+    }
+
+    private sealed class Waiter(MemoryBudget budget, long ticket, long bytes, long heldBytes)
+    {
+        public MemoryBudget Budget => budget;
+
+        public long Ticket => ticket;
+
+        public long Bytes => bytes;
+
+        public long HeldBytes => heldBytes;
 
         public TaskCompletionSource Granted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
@@ -153,6 +294,8 @@ public sealed class MemoryBudget(string name, long limitBytes)
 /// <summary>The part of a budget that one owner uses, which measures its memory instead of waiting for it. Not thread-safe.</summary>
 public sealed class MemoryCharge(MemoryBudget budget)
 {
+    public MemoryBudget Budget => budget;
+
     public long Bytes { get; private set; }
 
     /// <summary>Replaces the charged bytes. The owner sets 0 when it ends.</summary>

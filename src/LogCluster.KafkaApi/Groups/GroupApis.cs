@@ -62,7 +62,8 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     protected override async ValueTask<JoinGroupResponse?> HandleAsync(JoinGroupRequest request, RequestContext context)
     {
         var heldBytes = GroupApis.BudgetedBytesOf(context);
-        if (!GroupApis.TryBudgetWait(context, waiting, heldBytes))
+        var share = waiting.ShareOf(context.Caller.Principal);
+        if (!GroupApis.TryBudgetWait(context, share, heldBytes))
             return new JoinGroupResponse
             {
                 ErrorCode = ErrorCode.CoordinatorLoadInProgress,
@@ -76,7 +77,7 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
         finally
         {
             if (heldBytes > 0)
-                waiting.Release(heldBytes);
+                share.Release(heldBytes);
         }
     }
 
@@ -108,7 +109,8 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
         if (context.Version >= ProtocolVersion && (request.ProtocolType is null || request.ProtocolName is null))
             return new SyncGroupResponse { ErrorCode = ErrorCode.InconsistentGroupProtocol };
         var heldBytes = GroupApis.BudgetedBytesOf(context);
-        if (!GroupApis.TryBudgetWait(context, waiting, heldBytes))
+        var share = waiting.ShareOf(context.Caller.Principal);
+        if (!GroupApis.TryBudgetWait(context, share, heldBytes))
             return new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress };
         try
         {
@@ -119,7 +121,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
         finally
         {
             if (heldBytes > 0)
-                waiting.Release(heldBytes);
+                share.Release(heldBytes);
         }
     }
 }

@@ -246,7 +246,8 @@ public sealed class RequestContext(
     /// Moves the decoded entries to the budget for waiting requests. False if that has no room: they then keep memory that other requests
     /// need, so the client must not choose how long this one waits.
     /// </summary>
-    public bool TryBudgetWait() => _entries is null || Table.WaitingBudget is not { } waiting || _entries.TryMoveTo(waiting);
+    public bool TryBudgetWait() =>
+        _entries is null || Table.WaitingBudget is not { } waiting || _entries.TryMoveTo(waiting.ShareOf(Caller.Principal));
 
     /// <summary>Gives the frame back before a wait. The decoded entries live on, and stay in a budget.</summary>
     public void ReleaseRequest()

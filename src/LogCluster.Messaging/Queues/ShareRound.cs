@@ -110,7 +110,14 @@ public sealed class ShareRound : IOffsetWaiter
     public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes)
     {
         limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
-        using var wait = BudgetedWait.Begin(_node.WaitingBudget, waitMsMax, ShortWaitMax, _session.Partitions.Count, requestBytes);
+        using var wait = BudgetedWait.Begin(
+            _node.WaitingBudget,
+            _client.Caller.Principal,
+            waitMsMax,
+            ShortWaitMax,
+            _session.Partitions.Count,
+            requestBytes
+        );
         var startedAt = _node.Time.GetTimestamp();
         while (!_session.IsEnded && !_node.Quotas.HasFetchDebt(_client))
         {

@@ -47,7 +47,14 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
             client.Connection.UseBudget(replicas.Budget);
         var freeWait = options.RequestBytes <= SmallRequestBytesMax ? ShortWaitMax : TimeSpan.Zero;
         var wantedMs = options.LacksBudget ? Math.Min(options.WaitMsMax, (int)freeWait.TotalMilliseconds) : options.WaitMsMax;
-        using var wait = BudgetedWait.Begin(node.WaitingBudget, wantedMs, freeWait, targets.Count, options.RequestBytes);
+        using var wait = BudgetedWait.Begin(
+            node.WaitingBudget,
+            client.Caller.Principal,
+            wantedMs,
+            freeWait,
+            targets.Count,
+            options.RequestBytes
+        );
         var started = node.Time.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {

@@ -48,6 +48,7 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
     internal ValueTask AppendPaidAsync(Sender? sender, ProduceCall call)
     {
         call.StartedAt = node.Time.GetTimestamp();
+        call.User = sender?.Caller.Principal;
         call.Writer = new(StandingWork.AsOwner(sender?.Caller, node.Authorizer.Policy is not null), IsNode: sender is null);
         if (sender is not null)
             Authorize(sender.Value, call);
@@ -63,7 +64,7 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
     {
         if (call.Pending is { } pending)
         {
-            using var wait = BudgetedWait.Begin(node.WaitingBudget, timeoutMs, ShortWaitMax, pending.Count);
+            using var wait = BudgetedWait.Begin(node.WaitingBudget, call.User, timeoutMs, ShortWaitMax, pending.Count);
             var started = node.Time.GetTimestamp();
             node.Metrics?.ProducesWaiting(1);
             foreach (var (partition, batch) in pending)
@@ -171,6 +172,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     public Caller? OnBehalfOf { get; init; }
 
     internal BatchWriter Writer { get; set; }
+
+    /// <summary>Null for the cluster itself.</summary>
+    internal Principal? User { get; set; }
 
     internal long StartedAt { get; set; }
 

@@ -1,4 +1,5 @@
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 
 namespace LogCluster.Node.Runtime;
 
@@ -17,15 +18,24 @@ public readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, 
     /// <summary>A client whose machine is gone closes nothing. Only a response shows that, and clients retry after an early one.</summary>
     private const int WaitMsMax = 10 * 60_000;
 
+    /// <param name="user">The memory counts in its share; null for the cluster itself.</param>
     /// <param name="wantedMs">As the request says; a negative time means none.</param>
     /// <param name="otherBytes">What the request holds beside its partitions.</param>
-    public static BudgetedWait Begin(MemoryBudget budget, int wantedMs, TimeSpan shortMax, int partitions, int otherBytes = 0)
+    public static BudgetedWait Begin(
+        MemoryBudget budget,
+        Principal? user,
+        int wantedMs,
+        TimeSpan shortMax,
+        int partitions,
+        int otherBytes = 0
+    )
     {
         var wanted = TimeSpan.FromMilliseconds(Math.Clamp(wantedMs, 0, WaitMsMax));
         if (wanted <= shortMax)
             return new(wanted, null, 0);
         var bytes = RequestBytes + ((long)partitions * PartitionBytes) + otherBytes;
-        return budget.TryAcquire(bytes) ? new(wanted, budget, bytes) : new(shortMax, null, 0);
+        var share = budget.ShareOf(user);
+        return share.TryAcquire(bytes) ? new(wanted, share, bytes) : new(shortMax, null, 0);
     }
 
     public void Dispose() => Budget?.Release(HeldBytes);

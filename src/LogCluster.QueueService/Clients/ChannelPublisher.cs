@@ -32,7 +32,7 @@ internal sealed class ChannelPublisher
     {
         _channel = channel;
         _session = session;
-        _transactionMemory = new(session.Node.Budgets.AmqpTemporary);
+        _transactionMemory = new(session.ShareOf(session.Node.Budgets.AmqpTemporary));
         _onDone = OnDone;
     }
 
@@ -54,7 +54,7 @@ internal sealed class ChannelPublisher
         if (IsTransactional)
         {
             bytes += routed.Queues.Count * sizeof(long);
-            if (_transactionMemory.Bytes + bytes > Node.Budgets.AmqpTemporary.FreeBytes)
+            if (_transactionMemory.Bytes + bytes > _transactionMemory.Budget.FreeBytes)
                 throw AmqpException.Precondition("the transaction is too large for the memory of the node");
             _transactionMemory.Set(_transactionMemory.Bytes + bytes);
             _transaction.Add(routed);
@@ -85,8 +85,8 @@ internal sealed class ChannelPublisher
         var hasLostQueue = _transaction.Exists(routed => routed.Queues.Exists(queue => _session.Topology.FindQueue(queue.Id) is null));
         foreach (var routed in _transaction)
         {
-            Node.Budgets.AmqpTemporary.Charge(routed.Message.MemoryBytes);
-            Send(routed, (Node.Budgets.AmqpTemporary, routed.Message.MemoryBytes), inflowBytes: 0);
+            _transactionMemory.Budget.Charge(routed.Message.MemoryBytes);
+            Send(routed, (_transactionMemory.Budget, routed.Message.MemoryBytes), inflowBytes: 0);
         }
 
         Rollback();

@@ -34,8 +34,8 @@ internal class ClientSession
         Alarm = new(Node.Time, Strand.Wake);
         Waits = new(Node, Alarm);
         Rights = new(Node, connection.Caller);
-        Inflow = new(Node, Strand.Wake, connection.Closing);
-        _objects = new(Node.Budgets.AmqpObjects);
+        Inflow = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
+        _objects = new(ShareOf(Node.Budgets.AmqpObjects));
     }
 
     public Gateway Gateway { get; }
@@ -79,6 +79,9 @@ internal class ClientSession
     /// <summary>It has consumed, or declared a temporary queue. The cluster ends both when it fences this node.</summary>
     public bool DependsOnNode { get; set; }
 
+    /// <summary>The part of a budget that its user may have. From any thread.</summary>
+    public MemoryBudget ShareOf(MemoryBudget budget) => budget.ShareOf(Connection.Caller.Principal);
+
     /// <summary>Call it when a turn of the strand begins. The time of each turn counts in the client's quota.</summary>
     public void BeginTurn() => _usage = Node.Quotas.BeginWork(Client);
 
@@ -98,11 +101,11 @@ internal class ClientSession
         }
     }
 
-    /// <summary>Counts channels, consumers and attachments in the node's budget. Throws if there is no room for more.</summary>
+    /// <summary>Counts channels, consumers and attachments in its user's share. Throws if there is no room for more.</summary>
     public void CountObjects(int change)
     {
         const int ObjectBytes = 1_500;
-        if (change > 0 && _objects.Bytes + (change * ObjectBytes) > Node.Budgets.AmqpObjects.FreeBytes)
+        if (change > 0 && _objects.Bytes + (change * ObjectBytes) > _objects.Budget.FreeBytes)
             throw new AmqpException(ReplyCode.ResourceError, "the node has no memory for more channels and consumers of this connection");
         _objects.Set(_objects.Bytes + (change * ObjectBytes));
     }

@@ -11,8 +11,9 @@ namespace LogCluster.QueueService.Clients;
 /// from other methods: a connection whose publishes are stuck still acknowledges, until its next publish. The receiving loop admits, and
 /// the strand releases.
 /// </summary>
+/// <param name="budget">The share of the connection's user in the budget for publishes.</param>
 /// <param name="onWaiting">Called when the receiving loop begins to wait.</param>
-internal sealed class Inflow(AmqpContext node, Action onWaiting, CancellationToken closing)
+internal sealed class Inflow(MemoryBudget budget, AmqpContext node, Action onWaiting, CancellationToken closing)
 {
     private const long NotWaiting = long.MaxValue;
 
@@ -31,7 +32,7 @@ internal sealed class Inflow(AmqpContext node, Action onWaiting, CancellationTok
     private (long Methods, long Messages) _released;
     private long _waitingSinceMs = NotWaiting;
 
-    public MemoryBudget Budget => node.Budgets.AmqpPublishes;
+    public MemoryBudget Budget => budget;
 
     /// <summary>Since when the receiving loop waits, on the monotonic clock; <see cref="long.MaxValue"/> while it reads.</summary>
     public long WaitingSinceMs => Volatile.Read(ref _waitingSinceMs);

@@ -70,9 +70,6 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public AmqpRules Rules { get; init; } = AmqpRules.Right;
 
-    /// <summary>Of the budget for temporary queues, by the users who have declared them.</summary>
-    internal UserShares TemporaryShares { get; } = new();
-
     public MetadataImage Image => replication.Image;
 
     public NodeConfig Config => live.Current;

@@ -20,7 +20,6 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private readonly AmqpQueue _queue;
     private readonly TopologyCopy _topology;
     private readonly AmqpContext _node;
-    private readonly Principal? _user;
     private readonly MemoryCharge _memory;
     private readonly DeliveryWindow _window;
     private QueueDeclaration _declaration;
@@ -31,8 +30,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     public MemoryStore(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
     {
         (_queue, _topology, _node, _declaration) = (queue, topology, node, queue.Options.Declaration);
-        _user = UserShares.UserOf(queue.Record.Owner);
-        _memory = new(node.Budgets.AmqpTemporary);
+        _memory = new(node.Budgets.AmqpTemporary.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal));
         _window = new(ShareState.None with { StartOffset = 0 }, null, QueueSettings.Of(_declaration), node.Queues.Services.Rules, this);
         LeaderEpoch = node.NewNumber();
     }
@@ -113,8 +111,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        var freeBytes = _node.Budgets.AmqpTemporary.FreeBytes - message.MemoryBytes;
-        if (_memory.Bytes > freeBytes || !_node.TemporaryShares.HasRoom(_user, freeBytes))
+        if (_memory.Bytes + message.MemoryBytes > _memory.Budget.FreeBytes)
             return false;
         var facts = new MessageFacts(_node.Runtime.WallClockMs)
         {
@@ -129,14 +126,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         return true;
     }
 
-    private void Charge()
-    {
-        var bytes = _isClosed ? 0 : _window.ContentBytes + _window.SizeBytes;
-        if (bytes == _memory.Bytes)
-            return;
-        _node.TemporaryShares.Add(_user, bytes - _memory.Bytes);
-        _memory.Set(bytes);
-    }
+    private void Charge() => _memory.Set(_isClosed ? 0 : _window.ContentBytes + _window.SizeBytes);
 
     private sealed class MemoryRecord(long offset, MessageFacts facts, AmqpMessage message) : OpenRecord(offset, SourceBatch.None, facts)
     {

@@ -1,10 +1,11 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
-using LogCluster.QueueService.Runtime;
 using LogCluster.StateMachines;
 
 namespace LogCluster.QueueService.Topologies;
@@ -26,6 +27,8 @@ internal sealed class Topology
     /// <summary>By exchange. The first message builds an index, so a copy that routes nothing has none.</summary>
     private readonly Dictionary<Uuid, IBindingIndex> _indexes = [];
 
+    private readonly Dictionary<Principal, long> _bytesByUser = [];
+
     public SetsByKey<Uuid, AmqpBinding> BindingsFrom { get; } = new();
 
     public SetsByKey<Uuid, AmqpBinding> BindingsTo { get; } = new();
@@ -33,8 +36,6 @@ internal sealed class Topology
     public int Count => _destinations.Count + _bindings.Count;
 
     public long MemoryBytes { get; private set; }
-
-    public UserShares Shares { get; } = new();
 
     public IEnumerable<AmqpExchange> Exchanges => _exchanges.Values;
 
@@ -56,6 +57,14 @@ internal sealed class Topology
         var (kind, bytes) = MessageKinds.Encode(value);
         return new(key, (byte[])[(byte)kind, .. bytes]);
     }
+
+    /// <summary>
+    /// Whether an owner may add something, within its share of so much memory. Without an authorizer there are no owners.
+    /// </summary>
+    public bool HasRoom(string owner, long limitBytes) =>
+        Caller.TryParse(owner)?.Principal is { } user
+            ? MemoryBudget.RoomOf(_bytesByUser.GetValueOrDefault(user), limitBytes - MemoryBytes) >= 0
+            : MemoryBytes <= limitBytes;
 
     public Destination? Find(Uuid id) => _destinations.GetValueOrDefault(id);
 
@@ -177,7 +186,11 @@ internal sealed class Topology
     private void Charge(string owner, long bytes)
     {
         MemoryBytes += bytes;
-        Shares.Add(UserShares.UserOf(owner), bytes);
+        if (Caller.TryParse(owner)?.Principal is not { } user)
+            return;
+        _bytesByUser.Remove(user, out var former);
+        if (former + bytes != 0)
+            _bytesByUser.Add(user, former + bytes);
     }
 
     private void ChoosePolicy(Destination destination)

@@ -182,7 +182,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
     private ChangeResult? Create(Uuid id, string owner, IMessage value)
     {
         // The last eighth stays for channels, without which no client could delete anything.
-        if (!State.Shares.HasRoom(UserShares.UserOf(owner), (node.Budgets.AmqpObjects.LimitBytes / 8 * 7) - State.MemoryBytes))
+        if (!State.HasRoom(owner, node.Budgets.AmqpObjects.LimitBytes / 8 * 7))
             return Refusal(ReplyCode.PreconditionFailed, "the nodes have no memory for more exchanges, queues and bindings");
         Write(id, value);
         return null;

@@ -1,0 +1,70 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Libraries.Tests.Core;
+
+public sealed class BudgetShareTests
+{
+    private readonly MemoryBudget _whole = new("test", limitBytes: 800);
+
+    private MemoryBudget Shop => _whole.ShareOf(Principal.User("shop"));
+
+    private MemoryBudget Bank => _whole.ShareOf(Principal.User("bank"));
+
+    [Fact]
+    public void A_lone_user_gets_seven_eighths_and_the_next_finds_room()
+    {
+        Assert.False(Shop.TryAcquire(701));
+        Assert.True(Shop.TryAcquire(700));
+        Assert.False(Shop.TryAcquire(1));
+        Assert.Equal((87, 100), (Bank.FreeBytes, _whole.FreeBytes));
+        Shop.Release(700);
+        Assert.Equal((0, 0), (Shop.UsedBytes, _whole.UsedBytes));
+    }
+
+    [Fact]
+    public async Task A_user_that_waits_for_its_share_holds_up_no_other()
+    {
+        Assert.True(Shop.TryAcquire(600));
+        var waiting = Shop.AcquireAsync(300).AsTask();
+        Assert.Equal((true, false, 0), (Shop.IsExhausted, Bank.IsExhausted, _whole.AwaitedBytes));
+        Assert.False(Shop.TryAcquire(1));
+        Assert.True(Bank.TryAcquire(100));
+        Shop.Release(600);
+        await waiting;
+        Assert.Equal((300, 400), (Shop.UsedBytes, _whole.UsedBytes));
+    }
+
+    [Fact]
+    public async Task A_large_amount_is_not_overtaken_by_other_users()
+    {
+        Assert.True(Shop.TryAcquire(100));
+        var waiting = Bank.AcquireAsync(900).AsTask();
+        Assert.False(Shop.TryAcquire(1));
+        Shop.Release(100);
+        await waiting;
+        Assert.False(_whole.IsExhausted);
+    }
+
+    [Fact]
+    public async Task Owners_of_one_user_that_all_wait_for_more_do_not_wait_for_each_other()
+    {
+        Assert.True(Shop.TryAcquire(600));
+        var small = Shop.AcquireAsync(150, heldBytes: 200).AsTask();
+        await Shop.AcquireAsync(150, heldBytes: 400);
+        Assert.Equal(750, Shop.UsedBytes);
+        Shop.Release(550);
+        await small;
+    }
+
+    [Fact]
+    public void Many_passing_users_take_no_share_from_one_that_holds_memory()
+    {
+        var (idle, busy) = (Bank, Shop);
+        busy.Charge(1);
+        for (var i = 0; i < 5_000; i++)
+            _whole.ShareOf(Principal.User($"user-{i}"));
+        Assert.Same(busy, Shop);
+        Assert.NotSame(idle, Bank);
+    }
+}
