@@ -109,6 +109,9 @@ public sealed class BrokerNode(
     /// <summary>The AMQP listeners with the addresses in force; none before the start has completed.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses => _service?.AmqpAddresses ?? [];
 
+    /// <summary>The node is a broker, and below its limit of connections.</summary>
+    public bool AcceptsConnections => _service?.AcceptsConnections == true;
+
     /// <summary>Fails when the node cannot go on; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 

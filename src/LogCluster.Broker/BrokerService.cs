@@ -100,6 +100,9 @@ internal sealed class BrokerService : IDisposable
     /// <summary>The same for AMQP, once the controller has unfenced this broker.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses { get; private set; } = [];
 
+    /// <inheritdoc cref="ConnectionServer.HasRoom"/>
+    public bool AcceptsConnections => _server.HasRoom;
+
     /// <summary>
     /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
     /// </summary>

@@ -16,6 +16,7 @@ namespace LogCluster.Http;
 public static class HttpCaller
 {
     private const string Scheme = "Basic ";
+    private const string OwnRealm = "LogCluster";
 
     public static Caller Of(HttpContext context) => new(context.Features.Get<Principal>() ?? Principal.Anonymous, PeerOf(context).Host);
 
@@ -23,10 +24,10 @@ public static class HttpCaller
         SocketNetwork.AddressOf(new IPEndPoint(context.Connection.RemoteIpAddress!, context.Connection.RemotePort));
 
     /// <summary>Asks for a Basic login.</summary>
-    public static void Challenge(HttpResponse response)
+    public static void Challenge(HttpResponse response, string realm = OwnRealm)
     {
         response.StatusCode = StatusCodes.Status401Unauthorized;
-        response.Headers.WWWAuthenticate = "Basic realm=\"LogCluster\", charset=\"UTF-8\"";
+        response.Headers.WWWAuthenticate = $"Basic realm=\"{realm}\", charset=\"UTF-8\"";
     }
 
     /// <summary>Makes this user the caller for the rest of the request. False if the password is wrong.</summary>
@@ -44,7 +45,10 @@ public static class HttpCaller
     /// Middleware for Basic logins (RFC 7617); a wrong one gets status 401. A server without users ignores the header, which is then meant
     /// for a proxy.
     /// </summary>
-    public static async Task UseBasicLoginAsync(HttpContext context, RequestDelegate next)
+    public static Task UseBasicLoginAsync(HttpContext context, RequestDelegate next) => UseBasicLoginAsync(context, next, OwnRealm);
+
+    /// <summary>The same for a server whose clients expect another realm.</summary>
+    public static async Task UseBasicLoginAsync(HttpContext context, RequestDelegate next, string realm)
     {
         var header = context.Request.Headers.Authorization.ToString();
         var hasLogin = header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase);
@@ -55,7 +59,7 @@ public static class HttpCaller
             var isAccepted = parts is [var user, var password] && await LogInAsync(context, user, password);
             if (!isAccepted)
             {
-                Challenge(context.Response);
+                Challenge(context.Response, realm);
                 return;
             }
         }

@@ -17,6 +17,8 @@ internal sealed class ConnectionPlaces
 
     public IReadOnlyList<(Connection Connection, string Limit)> OnTrial => _onTrial;
 
+    public bool HasRoom(ConnectionLimits limits) => _ordinary.Count < limits.ConnectionsMax;
+
     /// <summary>Gives the connection an ordinary place and returns null, or returns the limit that prevents it.</summary>
     public string? TryAdd(Connection connection, ConnectionLimits limits)
     {
@@ -26,7 +28,7 @@ internal sealed class ConnectionPlaces
         var ofHostMax = limits.ConnectionsMaxByAddress.GetValueOrDefault(host, limits.ConnectionsPerAddressMax);
         if (ofHost >= ofHostMax)
             return $"max.connections.per.ip{(hasOverride ? ".overrides" : "")} is {ofHostMax}";
-        if (_ordinary.Count >= limits.ConnectionsMax)
+        if (!HasRoom(limits))
         {
             // Everybody on this listener counts as a node (KIP-402).
             var isSpared = connection.IsOnNodesListener(limits) && _reserved.Count < limits.ReservedMax / 2;

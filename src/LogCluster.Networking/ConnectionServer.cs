@@ -36,6 +36,16 @@ public sealed partial class ConnectionServer(
     /// <summary>Creates the guard of a connection to the named listener; null for a listener without TLS and SASL.</summary>
     public Func<string, IFrameChannel, IConnectionGuard?>? GuardOf { get; init; }
 
+    /// <summary>It is below its limit of connections, so a further client gets in.</summary>
+    public bool HasRoom
+    {
+        get
+        {
+            lock (_lock)
+                return _places.HasRoom(_limits);
+        }
+    }
+
     public int ConnectionCount
     {
         get

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.NetworkInformation;
 using System.Net.Sockets;
 
 namespace LogCluster.Server.Tests;
@@ -64,7 +65,7 @@ public sealed class DevTests : IDisposable
         using var dev = new RunningNodes(_directory, $"logcluster dev --port {port} --nodes 2");
         await dev.ExpectAsync($"node 1 serves no AMQP clients, because port {port + AmqpOffset}");
         await dev.ExpectAsync($"amqp://guest:guest@localhost:{port + AmqpOffset + 1}");
-        using var client = new TcpClient("127.0.0.1", port + AmqpOffset + 1);
+        using var client = new TcpClient(HasIPv6Loopback ? "::1" : "127.0.0.1", port + AmqpOffset + 1);
         await client.GetStream().WriteAsync("AMQP\0\0\x09\x01"u8.ToArray());
         var start = new byte[11];
         await client.GetStream().ReadExactlyAsync(start);
@@ -72,6 +73,12 @@ public sealed class DevTests : IDisposable
         dev.PressControlC();
         Assert.Equal(0, await dev.EndAsync());
     }
+
+    private static bool HasIPv6Loopback =>
+        NetworkInterface
+            .GetAllNetworkInterfaces()
+            .SelectMany(one => one.GetIPProperties().UnicastAddresses)
+            .Any(one => one.Address.Equals(IPAddress.IPv6Loopback));
 
     private RunningNodes Start(string options) => new(_directory, $"logcluster dev --port {_port} {options}");
 

@@ -29,8 +29,9 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
     {
         var outcome =
             method.Id == MethodId.BasicAck ? Settlement.Accepted
-            : method.Requeue ? Settlement.Requeued
-            : Settlement.Rejected;
+            : !method.Requeue ? Settlement.Rejected
+            : method.Id == MethodId.BasicNack ? Settlement.Returned
+            : Settlement.Requeued;
         foreach (var delivery in Consumers.Unsettled.Select(method.Tag, method.Multiple))
         {
             if (Publisher.IsTransactional)

@@ -33,8 +33,7 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     public JsonInput Body { get; } = JsonInput.Parse(request.Body);
 
-    public string[] Path { get; } =
-    [.. request.Target.Split('?')[0].TrimEnd('/').Split('/').Select(Uri.UnescapeDataString).Select(JsonInput.Short)];
+    public string[] Path { get; } = [.. request.Path.Select(JsonInput.Short)];
 
     public static string NameOf(NodeId node) => $"logcluster@{node}";
 

@@ -12,8 +12,11 @@ internal sealed class ClusterCalls(ApiCall call)
 {
     public const string IdParameter = "internal_cluster_id";
 
-    /// <summary>Those of RabbitMQ's feature flags whose features exist here.</summary>
-    private static readonly string[] Features = ["implicit_default_bindings", "quorum_queue"];
+    /// <summary>
+    /// Those of RabbitMQ's feature flags whose features exist here. We have no streams, but NServiceBus does not start without their flag.
+    /// It declares no stream.
+    /// </summary>
+    private static readonly string[] Features = ["implicit_default_bindings", "quorum_queue", "stream_queue"];
 
     public JsonObject Id =>
         new() { ["name"] = IdParameter, ["value"] = $"{call.Node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Id}" };
@@ -52,6 +55,7 @@ internal sealed class ClusterCalls(ApiCall call)
         row["rates_mode"] = "basic";
         row["disable_stats"] = false;
         row["default_queue_type"] = default(QueueArguments).Type;
+        row["quorum_queue_behavior"] = node.Config.AmqpQuorumQueueBehavior;
         row["message_stats"] = totals.Stats;
         row["queue_totals"] = totals.AddCounts([]);
         row["object_totals"] = new JsonObject
@@ -85,13 +89,6 @@ internal sealed class ClusterCalls(ApiCall call)
         row["contexts"] = new JsonArray();
         return row;
     }
-
-    public ManagementResponse ListNodes() => call.Many(call.Node.Image.Brokers.Values, broker => new()
-            {
-                ["name"] = ApiCall.NameOf(broker.Id),
-                ["type"] = "disc",
-                ["running"] = !broker.IsFenced,
-            });
 
     public ManagementResponse ListFeatures() => call.Many(Features, name => new()
             {

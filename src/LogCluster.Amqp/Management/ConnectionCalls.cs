@@ -42,16 +42,23 @@ internal sealed class ConnectionCalls(ApiCall call)
 
     public async Task<ManagementResponse> ReadAsync(string name) => call.One(await FindAsync(name) is { } found ? RowOf(found) : null);
 
-    public async Task<ManagementResponse> CloseAsync(string name)
-    {
-        if (await FindAsync(name) is not { } connection)
-            return ManagementResponse.Missing;
-        if (!IsOwn(connection))
-            call.RequireOnCluster($"connection '{name}'", AclOperation.Alter);
-        call.Rights.Audit($"closed the connection {name} of {connection.Principal}");
-        await call.UntilAsync(() => call.Survey.TryCloseAsync([connection], "closed through the management API"));
-        return ManagementResponse.Done;
-    }
+    public async Task<List<SurveyResult.ConnectionFacts>> OfUserAsync(string user) =>
+        (await VisibleAsync(host: null)).FindAll(connection => connection.User == user);
+
+    public async Task<ManagementResponse> CloseAsync(string name) =>
+        await FindAsync(name) is { } connection ? await CloseAsync([connection]) : ManagementResponse.Missing;
+
+    public async Task<ManagementResponse> CloseOfUserAsync(string user) => await CloseAsync(await OfUserAsync(user));
+
+    public async Task<ManagementResponse> ReadChannelAsync(string name) =>
+        call.One(
+            (
+                from connection in await VisibleAsync(host: null)
+                from channel in connection.Channels
+                where NameOf(connection, channel.Number) == name
+                select RowOf(connection, channel)
+            ).FirstOrDefault()
+        );
 
     public async Task<ManagementResponse> ListChannelsAsync(string? host, string? connectionName) =>
         call.Many(
@@ -75,10 +82,12 @@ internal sealed class ConnectionCalls(ApiCall call)
     private static string NameOf(SurveyResult.ConnectionFacts connection) =>
         $"{new PeerAddress(connection.PeerHost, connection.PeerPort)} -> {new PeerAddress(connection.Host, connection.Port)}";
 
+    private static string NameOf(SurveyResult.ConnectionFacts connection, int channel) => $"{NameOf(connection)} ({channel})";
+
     private static JsonObject RowOf(SurveyResult.ConnectionFacts connection, SurveyResult.ChannelFacts channel) =>
         new()
         {
-            ["name"] = $"{NameOf(connection)} ({channel.Number})",
+            ["name"] = NameOf(connection, channel.Number),
             ["number"] = channel.Number,
             ["vhost"] = connection.VirtualHost,
             ["user"] = connection.User,
@@ -95,6 +104,15 @@ internal sealed class ConnectionCalls(ApiCall call)
                 ["peer_port"] = connection.PeerPort,
             },
         };
+
+    private async Task<ManagementResponse> CloseAsync(List<SurveyResult.ConnectionFacts> connections)
+    {
+        if (connections.Find(connection => !IsOwn(connection)) is { } foreign)
+            call.RequireOnCluster($"connection '{NameOf(foreign)}'", AclOperation.Alter);
+        connections.ForEach(connection => call.Rights.Audit($"closed the connection {NameOf(connection)} of {connection.Principal}"));
+        await call.UntilAsync(() => call.Survey.TryCloseAsync(connections, "closed through the management API"));
+        return ManagementResponse.Done;
+    }
 
     private bool IsOwn(SurveyResult.ConnectionFacts connection) => connection.Principal == $"{call.Request.Caller.Principal}";
 
@@ -124,7 +142,7 @@ internal sealed class ConnectionCalls(ApiCall call)
                 ["arguments"] = new FieldTable(Consumer.Arguments).ToJson(),
                 ["channel_details"] = new JsonObject
                 {
-                    ["name"] = $"{NameOf(Connection)} ({Channel})",
+                    ["name"] = NameOf(Connection, Channel),
                     ["number"] = Channel,
                     ["connection_name"] = NameOf(Connection),
                     ["user"] = Connection.User,

@@ -35,7 +35,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         if (host is null)
             sections =
             [
-                ("vhosts", call.Scope(host).Select(name => new JsonObject { ["name"] = name })),
+                ("vhosts", call.Scope(host).Select(new HostCalls(call).DefinitionOf)),
                 ("users", []),
                 ("permissions", []),
                 ("topic_permissions", []),
@@ -71,7 +71,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         if (Refusals().Select(refusal => refusal.Reason).FirstOrDefault() is { } reason)
             throw AmqpException.Precondition(reason);
         foreach (var entry in host is null ? call.Body.Items("vhosts") : [])
-            await new HostCalls(call).AddAsync(entry.Name("name"));
+            await new HostCalls(call).PutAsync(entry.Name("name"), entry);
         foreach (var entry in call.Body.Items("policies"))
             await new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry);
         await DeclareAsync("exchanges", (client, entry) => client.DeclareAsync(entry.AsExchange(entry.Name("name"))));
@@ -124,7 +124,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             switch (section)
             {
                 case "vhosts":
-                    HostCalls.Check(name);
+                    HostCalls.Check(name, entry);
                     return null;
                 case "policies":
                     new PolicyCalls(call).Checked(HostOf(entry), name, entry);
@@ -132,7 +132,10 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
                 case "exchanges":
                     return ExchangeOperations.FaultOf(entry.Name("type", "direct"), entry.Table("arguments"));
                 case "queues":
-                    new QueueArguments(entry.Table("arguments")).Check(Destination.Describe("queue", name, HostOf(entry)));
+                    new QueueArguments(entry.Table("arguments")).Check(
+                        Destination.Describe("queue", name, HostOf(entry)),
+                        QueueBehavior.OfNewQueue(call.Node)
+                    );
                     return Declarations.IsReserved(name) ? Declarations.Reserved("queue", name).Message : null;
                 default:
                     return $"LogCluster has no {entry.Name("component")}, which the parameter '{name}' is for";

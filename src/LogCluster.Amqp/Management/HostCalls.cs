@@ -13,16 +13,34 @@ namespace LogCluster.Amqp.Management;
 /// <summary>Virtual hosts, which are the entries of a setting of the cluster. A change needs the right to alter that.</summary>
 internal sealed class HostCalls(ApiCall call)
 {
-    private const string Key = "amqp.virtual.hosts";
+    private const string HostsKey = "amqp.virtual.hosts";
+    private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
+    private const string TypeField = "default_queue_type";
     private const sbyte Set = 0;
     private const sbyte Append = 2;
     private const sbyte Subtract = 3;
 
-    public static void Check(string host)
+    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve.</summary>
+    public static void Check(string host, JsonInput settings)
     {
         if (host.Length == 0 || host != host.Trim() || host.Contains(',', StringComparison.Ordinal))
             throw AmqpException.Precondition($"the name '{host}' of a vhost is empty, has a comma, or has spaces around it");
+        if (settings.Flag("tracing"))
+            throw AmqpException.Precondition("tracing is not supported; read the topic of a queue instead");
+        if (settings.Flag("protected_from_deletion") || settings.Inner("metadata").Flag("protected_from_deletion"))
+            throw AmqpException.Precondition("a vhost cannot be protected from deletion; withhold ALTER_CONFIGS on the cluster instead");
+        if (!settings.Table("limits").Bytes.IsEmpty)
+            throw AmqpException.Precondition("a vhost has no limits; use the quotas of a tenant instead");
+        if (DefaultTypeIn(settings) is not (null or "classic" or "quorum"))
+            throw AmqpException.Precondition($"{TypeField} must be classic or quorum");
     }
+
+    public JsonObject DefinitionOf(string host) =>
+        new()
+        {
+            ["name"] = host,
+            ["metadata"] = new JsonObject { [TypeField] = DefaultTypeOf(host) },
+        };
 
     public async Task<ManagementResponse> ReadAsync(string? host)
     {
@@ -37,21 +55,24 @@ internal sealed class HostCalls(ApiCall call)
                 {
                     ["name"] = name,
                     ["tracing"] = false,
-                    ["default_queue_type"] = default(QueueArguments).Type,
+                    [TypeField] = DefaultTypeOf(name),
                 }
             );
     }
 
-    public async Task<ManagementResponse> AddAsync(string host)
+    /// <summary>Adds a virtual host, or changes the type of its new queues.</summary>
+    public async Task<ManagementResponse> PutAsync(string host, JsonInput settings)
     {
-        if (call.Body.Flag("tracing"))
-            throw AmqpException.Precondition("tracing is not supported; read the topic of a queue instead");
-        if (call.HasHost(host))
+        var (isNew, type) = (!call.HasHost(host), DefaultTypeIn(settings) ?? DefaultTypeOf(host));
+        Check(host, settings);
+        if (!isNew && type == DefaultTypeOf(host))
             return ManagementResponse.Done;
         call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
-        Check(host);
-        await AlterAsync(host, adds: true);
-        return ManagementResponse.Stored(isNew: true);
+        // First the type, so that no queue is declared without it.
+        await AlterAsync(QuorumHostsKey, host, adds: type == "quorum");
+        await AlterAsync(HostsKey, host, adds: true);
+        call.Rights.Audit(isNew ? $"added vhost '{host}'" : $"set the default queue type of vhost '{host}' to {type}");
+        return ManagementResponse.Stored(isNew);
     }
 
     /// <summary>
@@ -61,7 +82,9 @@ internal sealed class HostCalls(ApiCall call)
     {
         call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
         await EmptyAsync(call.Existing(host));
-        await AlterAsync(host, adds: false);
+        await AlterAsync(QuorumHostsKey, host, adds: false);
+        await AlterAsync(HostsKey, host, adds: false);
+        call.Rights.Audit($"deleted vhost '{host}'");
         var connections = await call.Survey.ConnectionsAsync(host);
         await call.UntilAsync(() => call.Survey.TryCloseAsync(connections, $"vhost '{host}' is deleted"));
 
@@ -75,6 +98,13 @@ internal sealed class HostCalls(ApiCall call)
         return ManagementResponse.Done;
     }
 
+    /// <summary>An export has it among the metadata. Null if it names none.</summary>
+    private static string? DefaultTypeIn(JsonInput settings) =>
+        settings.Text(TypeField, settings.Inner("metadata").Text(TypeField, "")) is not ("" or "undefined") and var type ? type : null;
+
+    private string DefaultTypeOf(string host) =>
+        call.Node.Config.AmqpQuorumVirtualHosts.Contains(host, StringComparer.Ordinal) ? "quorum" : "classic";
+
     private List<Destination> EntriesOf(string host) => call.Topology.Destinations.FindAll(entry => entry.VirtualHost == host);
 
     /// <summary>Exclusive queues end with their connections, and no client may delete a standard exchange.</summary>
@@ -87,12 +117,14 @@ internal sealed class HostCalls(ApiCall call)
                 await client.DeleteAsync(entry);
         });
 
-    /// <summary>Completes when every node knows it.</summary>
-    private async Task AlterAsync(string host, bool adds)
+    /// <summary>Adds a virtual host to the list of a setting, or removes it. Completes when every node knows it.</summary>
+    private async Task AlterAsync(string key, string host, bool adds)
     {
+        if (IsDone())
+            return;
         // The controller changes a list in one step, but knows nothing of a list in the files of the nodes.
-        var hosts = call.Node.Config.AmqpVirtualHosts;
-        var isFromFile = call.Node.Config.Effective(Key).Source == ConfigSource.StaticBroker;
+        var hosts = call.Node.Config.List(key);
+        var isFromFile = call.Node.Config.Effective(key).Source == ConfigSource.StaticBroker;
         var cluster = new IncrementalAlterConfigsRequest.AlterConfigsResource
         {
             ResourceType = ConfigResource.BrokerType,
@@ -101,7 +133,7 @@ internal sealed class HostCalls(ApiCall call)
             [
                 new()
                 {
-                    Name = Key,
+                    Name = key,
                     ConfigOperation =
                         isFromFile ? Set
                         : adds ? Append
@@ -112,10 +144,11 @@ internal sealed class HostCalls(ApiCall call)
         };
         var result = (await call.Node.Controller.AlterConfigsAsync(new() { Resources = [cluster] })).Responses[0];
         if (result.ErrorCode != ErrorCode.None)
-            throw AmqpException.Precondition($"{Key} cannot be changed: {result.ErrorMessage}");
-        call.Rights.Audit($"{(adds ? "added" : "deleted")} vhost '{host}'");
-        await call.UntilAsync(() => Task.FromResult(call.HasHost(host) == adds));
+            throw AmqpException.Precondition($"{key} cannot be changed: {result.ErrorMessage}");
+        await call.UntilAsync(() => Task.FromResult(IsDone()));
         var offset = call.Node.Image.NextOffset;
         await call.UntilAsync(() => call.Survey.AllHaveMetadataAsync(offset));
+
+        bool IsDone() => call.Node.Config.List(key).Contains(host, StringComparer.Ordinal) == adds;
     }
 }

@@ -69,14 +69,7 @@ internal static class Listing
             return null;
         if (call.Query("use_regex") != "true")
             return name => name.Contains(wanted, StringComparison.OrdinalIgnoreCase);
-        try
-        {
-            return new Regex(JsonInput.Short(wanted), RegexOptions.NonBacktracking | RegexOptions.IgnoreCase).IsMatch;
-        }
-        catch (Exception e) when (e is ArgumentException or NotSupportedException)
-        {
-            throw AmqpException.Precondition($"name is no usable regular expression: {e.Message}");
-        }
+        return new NamePattern(wanted, RegexOptions.IgnoreCase, call.Node.Time).IsMatch;
     }
 
     private static (double Number, string Text) KeyOf(JsonNode? row, string[] path)

@@ -19,7 +19,7 @@ internal static class ManagementApi
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);
             await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
-            return call.Path is ["users" or "permissions" or "topic-permissions", ..]
+            return call.Path is (["users" or "permissions", ..] and not [.., "topic-permissions"]) or ["vhosts", _, "permissions"]
                 ? throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls")
                 : await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
         }
@@ -40,9 +40,18 @@ internal static class ManagementApi
         {
             ["overview"] => call.One(await new ClusterCalls(call).OverviewAsync()),
             ["cluster-name"] => call.One(new() { ["name"] = Handshake.ClusterName }),
+            ["version"] => ManagementResponse.Of(call.Node.Config.AmqpServerVersion!),
+            ["auth"] => call.One(new() { ["oauth_enabled"] = false }),
+            ["global-parameters"] => call.Many([new ClusterCalls(call).Id], row => row),
             ["global-parameters", ClusterCalls.IdParameter] => call.One(new ClusterCalls(call).Id),
             ["whoami"] => call.One(new ClusterCalls(call).User),
-            ["nodes"] => new ClusterCalls(call).ListNodes(),
+            ["nodes"] => await new NodeCalls(call).ListAsync(),
+            ["nodes", var name] => await new NodeCalls(call).ReadAsync(name),
+            ["nodes", var name, "memory"] => await new NodeCalls(call).ReadMemoryAsync(name),
+            ["healthchecks", "node", var name] => new NodeCalls(call).Check(name),
+            ["health", "checks", "quorum-queues-without-elected-leaders", .. var scope] => await new QueueCalls(call).CheckLeadersAsync(
+                scope
+            ),
             ["feature-flags"] => new ClusterCalls(call).ListFeatures(),
             ["aliveness-test", var name] => call.One(call.HasHost(name) ? new() { ["status"] = "ok" } : null),
             ["vhosts"] or ["vhosts", _] => await new HostCalls(call).ReadAsync(host),
@@ -50,6 +59,7 @@ internal static class ManagementApi
             ["exchanges", _, var name] => await new ExchangeCalls(call).ReadAsync(host!, Unaliased(name)),
             ["exchanges", _, var name, "bindings", "source"] => new BindingCalls(call).ListFrom(host!, Unaliased(name)),
             ["exchanges", _, var name, "bindings", "destination"] => new BindingCalls(call).ListTo(host!, name, isQueue: false),
+            ["queues", "detailed"] when !call.HasHost("detailed") => await new QueueCalls(call).ListAsync(host: null),
             ["queues"] or ["queues", _] => await new QueueCalls(call).ListAsync(host),
             ["queues", _, var name] => await new QueueCalls(call).ReadAsync(host!, name),
             ["queues", _, var name, "bindings"] => new BindingCalls(call).ListTo(host!, name, isQueue: true),
@@ -62,20 +72,22 @@ internal static class ManagementApi
                 await new ConnectionCalls(call).VisibleAsync(host),
                 ConnectionCalls.RowOf
             ),
+            ["connections", "username", var user] => call.Many(await new ConnectionCalls(call).OfUserAsync(user), ConnectionCalls.RowOf),
             ["connections", var name] => await new ConnectionCalls(call).ReadAsync(name),
+            ["channels", var name] => await new ConnectionCalls(call).ReadChannelAsync(name),
             ["connections", var name, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host: null, name),
             ["channels"] or ["vhosts", _, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host, connectionName: null),
             ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),
-            ["definitions"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
+            ["definitions" or "all-configuration"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
-            _ => ManagementResponse.Missing,
+            _ => MissingFeatures.Read(call),
         };
     }
 
     private static async Task<ManagementResponse> ChangeAsync(ApiCall call) =>
         (call.Request.Method, call.Path) switch
         {
-            ("PUT", ["vhosts", var host]) => await new HostCalls(call).AddAsync(host),
+            ("PUT", ["vhosts", var host]) => await new HostCalls(call).PutAsync(host, call.Body),
             ("DELETE", ["vhosts", var host]) => await new HostCalls(call).DeleteAsync(host),
             ("PUT", ["exchanges", var host, var name]) => await DeclareAsync(call, host, Unaliased(name), isQueue: false),
             ("PUT", ["queues", var host, var name]) => await DeclareAsync(call, host, name, isQueue: true),
@@ -96,12 +108,13 @@ internal static class ManagementApi
             ("PUT", ["policies", var host, var name]) => await new PolicyCalls(call).SetAsync(host, name, call.Body),
             ("DELETE", ["policies", var host, var name]) => await new PolicyCalls(call).DeleteAsync(host, name),
             ("DELETE", ["connections", var name]) => await new ConnectionCalls(call).CloseAsync(name),
-            ("POST", ["definitions"] or ["definitions", _]) => await new DefinitionCalls(
+            ("DELETE", ["connections", "username", var user]) => await new ConnectionCalls(call).CloseOfUserAsync(user),
+            ("POST", ["definitions" or "all-configuration"] or ["definitions", _]) => await new DefinitionCalls(
                 call,
                 call.Path.ElementAtOrDefault(1)
             ).ImportAsync(),
             ("POST", ["definitions-check"]) => new DefinitionCalls(call, host: null).Check(),
-            _ => ManagementResponse.Error(405, "method_not_allowed", "LogCluster does not serve this call."),
+            _ => MissingFeatures.Change(call),
         };
 
     private static async Task<ManagementResponse> DeclareAsync(ApiCall call, string host, string name, bool isQueue)

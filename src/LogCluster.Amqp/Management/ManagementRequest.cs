@@ -14,6 +14,9 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
 {
     /// <summary>The AMQP listeners of this node.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Listeners { get; init; } = [];
+
+    /// <summary>The segments of the target's path, without escapes.</summary>
+    public string[] Path => [.. Target.Split('?')[0].TrimEnd('/').Split('/').Select(Uri.UnescapeDataString)];
 }
 
 /// <summary>A status of HTTP, and JSON.</summary>
@@ -30,6 +33,11 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
 
     public static ManagementResponse Error(int status, string error, string reason) =>
         Of(new JsonObject { ["error"] = error, ["reason"] = reason }, status);
+
+    /// <summary>The outcome of a health check.</summary>
+    /// <param name="reason">Null if it has passed.</param>
+    public static ManagementResponse OfCheck(string? reason) =>
+        reason is null ? Of(new JsonObject { ["status"] = "ok" }) : Of(new JsonObject { ["status"] = "failed", ["reason"] = reason }, 503);
 
     internal static ManagementResponse Stored(bool isNew) => isNew ? new(201) : Done;
 

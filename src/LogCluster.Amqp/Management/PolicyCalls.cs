@@ -42,6 +42,11 @@ internal sealed class PolicyCalls(ApiCall call)
             Owner = call.Rights.AsOwner,
         };
         AmqpPolicy.Check(policy);
+        if (
+            new FieldTable(policy.Definition).Find(QueueOptions.RetryTypeKey) is not null
+            && !QueueBehavior.OfNewQueue(call.Node).FollowsRabbit43
+        )
+            throw AmqpException.Precondition($"invalid key '{QueueOptions.RetryTypeKey}' in policy '{name}': {QueueBehavior.Rabbit43Need}");
         return policy;
     }
 

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Messages;
@@ -39,6 +40,21 @@ internal sealed class QueueCalls(ApiCall call)
         var consumers = await new ConnectionCalls(call).ConsumersAsync(host);
         row["consumer_details"] = consumers.Where(consumer => consumer.Queue.Id == queue.Id).Select(consumer => consumer.ToJson()).ToJson();
         return call.One(row);
+    }
+
+    /// <summary>The health check for queues without a leader. It covers the durable queues that the caller sees, of either type.</summary>
+    /// <param name="scope">The rest of its path, with a virtual host and a pattern for names.</param>
+    public async Task<ManagementResponse> CheckLeadersAsync(string[] scope)
+    {
+        var pattern = scope is [.., "pattern", var text] ? new NamePattern(text, RegexOptions.None, call.Node.Time) : null;
+        var hosts = pattern is null ? scope : scope[..^2];
+        if (hosts is not (["all-vhosts"] or ["vhost", _]))
+            return ManagementResponse.Missing;
+        var queues = call.Visible<AmqpQueue>(hosts.ElementAtOrDefault(1))
+            .FindAll(queue => !queue.IsInMemory && pattern?.IsMatch(queue.Name) != false);
+        var leaders = await call.Survey.LeadersAsync(queues);
+        var down = queues.FindAll(queue => leaders[queue.Id].Count() < queue.PartitionCount(call.Node.Image));
+        return ManagementResponse.OfCheck(down is [var first, ..] ? $"Queues without a leader: {down.Count}, such as {first}." : null);
     }
 
     /// <summary>Our own call: the topic and the group of the durable queue with this name, in each virtual host that has one.</summary>

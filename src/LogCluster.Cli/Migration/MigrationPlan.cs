@@ -57,14 +57,13 @@ internal sealed class MigrationPlan
 
         plan.NoteClients(export, Items(await source.GetAsync("connections?columns=vhost,protocol", cancellation)));
         plan.LeaveTemporaryQueues();
+        plan.CompareQuorumQueues(await source.GetAsync("overview", cancellation), await target.GetAsync("overview", cancellation));
         plan.LeaveRefused(
             Items(await target.CallAsync(HttpMethod.Post, "definitions-check", plan.Definitions, isOptional: true, cancellation))
         );
         plan.Count(Items(await source.GetAsync("queues?columns=vhost,name,messages,consumers", cancellation)));
         foreach (var exchange in plan._sections["exchanges"].Where(exchange => $"{exchange["type"]}" == "x-delayed-message"))
             plan.Note(exchange, "exchanges", "its pending messages can move only when they are due");
-        foreach (var host in plan._sections["vhosts"].Where(host => $"{host["metadata"]?["default_queue_type"]}" == "quorum"))
-            plan.Note(host, "vhosts", "its default queue type is not copied, so clients must declare x-queue-type", isObstacle: true);
         return plan;
     }
 
@@ -89,6 +88,24 @@ internal sealed class MigrationPlan
                 .Where(name => name.Length > 0 && !name.Contains(" 0-9", StringComparison.Ordinal))
         )
             Remarks.Add(new($"{protocol} (connections)", "only clients of AMQP 0-9-1 can move", IsObstacle: true));
+    }
+
+    /// <summary>A queue keeps the rules that it is declared with, so the target must have those of the source first.</summary>
+    private void CompareQuorumQueues(JsonNode source, JsonNode target)
+    {
+        const string Behavior = "quorum_queue_behavior";
+        var isSourceNew =
+            Version.TryParse($"{source[Behavior] ?? source["rabbitmq_version"]}".Split('-', '+')[0], out var release)
+            && release >= new Version(4, 3);
+        var hasQuorumQueues = _sections["queues"].Exists(queue => $"{queue["arguments"]?["x-queue-type"]}" == "quorum");
+        if (isSourceNew && hasQuorumQueues && $"{target[Behavior]}" == "4.2")
+            Remarks.Add(
+                new(
+                    "quorum queues",
+                    "those of RabbitMQ 4.3 have other rules, so first set amqp.quorum.queue.behavior=4.3 on the target",
+                    IsObstacle: true
+                )
+            );
     }
 
     /// <summary>A copy would never get a consumer, and so would fill up.</summary>

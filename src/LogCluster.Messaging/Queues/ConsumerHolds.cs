@@ -34,7 +34,7 @@ public sealed class ConsumerHolds
 
     /// <summary>Whether a client may have got the record before.</summary>
     public bool IsRedelivery(OpenRecord record) =>
-        record.DeliveryCount > 0 || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
+        record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
 
     /// <summary>False if the record must wait until the driver has stored the <see cref="DeliveryMarks"/>.</summary>
     public bool TryReserve(OpenRecord record)
@@ -67,7 +67,7 @@ public sealed class ConsumerHolds
         var acceptedCount = 0;
         foreach (var (offset, outcome) in verdicts)
         {
-            var goesBack = outcome is Settlement.Requeued or Settlement.Unseen;
+            var goesBack = outcome.IsRequeue() || outcome == Settlement.Unseen;
             if ((goesBack && !holder.Offsets.Contains(offset)) || _window.Open(offset) is not { State: not RecordState.Archiving } record)
                 continue;
             acceptedCount += outcome == Settlement.Accepted && record.Holder is not null ? 1 : 0;
@@ -129,6 +129,10 @@ public sealed class ConsumerHolds
                 if (record.DeliveryCount == 0 || _window.Settings.CountsRequeues)
                     record.DeliveryCount = short.CreateSaturating(record.DeliveryCount + 1);
                 _window.Retry(record);
+                break;
+            case Settlement.Returned:
+                record.WasReturned = true;
+                _window.Offer(record, _window.Settings.RetryDelay?.MsAfter(record.DeliveryCount, hasFailed: false) ?? 0);
                 break;
             case Settlement.Unseen:
                 _window.Offer(record, afterMs: 0);

@@ -27,6 +27,9 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>Why the queue gave it up, while it is archiving.</summary>
     public DeathReason Reason { get; internal set; }
 
+    /// <summary>A consumer has given it back without a failure. This is not stored: the next leader has the marks.</summary>
+    internal bool WasReturned { get; set; }
+
     /// <summary>A router has taken it from the <see cref="DeadRecords"/>.</summary>
     internal bool IsRouted { get; set; }
 

@@ -7,19 +7,16 @@ namespace LogCluster.Messaging.Queues;
 /// <summary>
 /// A backlog in which the oldest record of the highest priority is next.
 /// <para>
-/// It surveys the log, and keeps one byte for each offset, the priority, and a cursor for each priority. A cursor seeks its next byte,
+/// It surveys the log, and keeps the priority of each offset in two bytes, and a cursor for each priority. A cursor seeks its next entry,
 /// which takes about a millisecond for ten million. A record that its cursor has passed is open until it is done. So the cursors and the
 /// open records are the whole state, however many records were overtaken. Ranges would need one for each that overtakes.
 /// </para>
-/// <para>Invariant: a cursor with a count above zero points at a byte of its priority, and no such byte lies before it.</para>
+/// <para>Invariant: a cursor with a count above zero points at an entry of its priority, and no such entry lies before it.</para>
 /// </summary>
 internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 {
     /// <summary>An offset without a record.</summary>
-    private const byte Gap = byte.MaxValue;
-
-    /// <summary>So the priorities 254 and 255 are one.</summary>
-    public const int PriorityMax = Gap - 1;
+    private const ushort Gap = ushort.MaxValue;
 
     private const int CapacityMin = 16;
     private const int PassedBytes = 80;
@@ -31,7 +28,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     /// <summary>The open records that their cursors have passed, and that the window has not admitted. They come first.</summary>
     private readonly SortedDictionary<long, (int Priority, short DeliveryCount)> _passed = [];
-    private byte[] _priorities = [];
+    private ushort[] _priorities = [];
     private long _baseOffset;
     private long _droppedBelow;
     private bool _hasChanges;
@@ -39,7 +36,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     /// <param name="range">The offsets that may be open.</param>
     public PriorityBacklog(int priorityMax, DeclaredNotes stored, (long Start, long End) range)
     {
-        Invariant.Check(priorityMax <= PriorityMax);
+        Invariant.Check(priorityMax <= byte.MaxValue);
         _counts = new long[priorityMax + 1];
         _cursors =
         [
@@ -67,7 +64,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     public override bool HasChanges => _hasChanges;
 
-    public override long SizeBytes => _priorities.Length + ((long)_passed.Count * PassedBytes);
+    public override long SizeBytes => ((long)_priorities.Length * sizeof(ushort)) + ((long)_passed.Count * PassedBytes);
 
     /// <summary>-1 if no cursor has a record.</summary>
     private int TopPriority => _counts.AsSpan().LastIndexOfAnyExcept(0);
@@ -205,7 +202,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
             Resize(EndOffset);
     }
 
-    private byte PriorityAt(long offset) => offset >= _baseOffset && offset < EndOffset ? _priorities[offset - _baseOffset] : Gap;
+    private ushort PriorityAt(long offset) => offset >= _baseOffset && offset < EndOffset ? _priorities[offset - _baseOffset] : Gap;
 
     private long CursorOf(int priority) => _counts[priority] > 0 ? _cursors[priority] : Math.Max(_cursors[priority], EndOffset);
 
@@ -216,14 +213,14 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         var rest = _priorities.AsSpan((int)(offset - _baseOffset));
         Invariant.Check(rest[0] == priority);
         rest[0] = Gap;
-        _cursors[priority] += --_counts[priority] > 0 ? rest.IndexOf((byte)priority) : 1;
+        _cursors[priority] += --_counts[priority] > 0 ? rest.IndexOf((ushort)priority) : 1;
         return offset;
     }
 
     private void Resize(long endOffset)
     {
         var first = FirstCursor;
-        var resized = new byte[CapacityMin + ((endOffset - first) * 3 / 2)];
+        var resized = new ushort[CapacityMin + ((endOffset - first) * 3 / 2)];
         Array.Fill(resized, Gap);
         _priorities.AsSpan((int)(first - _baseOffset), (int)(EndOffset - first)).CopyTo(resized);
         (_priorities, _baseOffset) = (resized, first);

@@ -21,6 +21,9 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>The limit if neither the declaration nor the group names one; null if the queue then counts no deliveries.</summary>
     public int? DefaultDeliveryLimit { get; init; }
 
+    /// <summary>Null if only the keys of the group can delay a message that comes back.</summary>
+    public RetryDelay? RetryDelay { get; init; }
+
     public LengthLimit? Length { get; init; }
 
     /// <summary>Its dead letters go to other queues.</summary>
@@ -39,6 +42,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
             {
                 "share.record.ttl.ms" when TtlMs is { } ttlMs && number != ttlMs => "its time to live",
                 QueueSettings.DeliveryLimitKey when DeliveryLimit is { } limit && number != limit => "its delivery limit",
+                "share.retry.backoff.ms" or "share.retry.backoff.max.ms" when RetryDelay is not null => "its delayed retries",
                 "errors.deadletterqueue.topic.name" when RoutesDeadLetters && value?.Trim().Length > 0 => "where its dead letters go",
                 _ => null,
             };

@@ -46,6 +46,9 @@ public sealed record QueueSettings
 
     public long BackoffMaxMs { get; init; }
 
+    /// <inheritdoc cref="QueueDeclaration.RetryDelay"/>
+    public RetryDelay? RetryDelay { get; init; }
+
     /// <summary>Limits the deliveries of the whole group; 0 for no limit.</summary>
     public int RecordsPerSecond { get; init; }
 
@@ -67,11 +70,12 @@ public sealed record QueueSettings
     /// <summary>Its dead records are left to a router, which also drops those that have waited for a route that is gone.</summary>
     public bool HasRouter => IsDeclared && DeadLetterTopic.Length == 0;
 
-    /// <summary>The pause after so many deliveries. It doubles each time.</summary>
+    /// <summary>The pause after so many failed deliveries. That of a group doubles each time.</summary>
     public long BackoffAfter(int deliveryCount) =>
-        deliveryCount == 0 || BackoffMs == 0
-            ? 0
-            : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
+        deliveryCount == 0 ? 0
+        : RetryDelay is { } declared ? declared.MsAfter(deliveryCount, hasFailed: true)
+        : BackoffMs == 0 ? 0
+        : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
 
     /// <summary>The settings of a share group.</summary>
     /// <param name="declaration">Null unless the group is the state of a declared queue.</param>
@@ -117,16 +121,12 @@ public sealed record QueueSettings
             CountsRequeues = limit is not null,
             TtlMs = declaration.TtlMs ?? TtlMs,
             Length = declaration.Length,
+            RetryDelay = declaration.RetryDelay,
             RoutesDeadLetters = declaration.RoutesDeadLetters,
             ForwardsAll = declaration.ForwardsAll,
             DeadLetterTopic = declaration.RoutesDeadLetters ? "" : DeadLetterTopic,
             OffsetReset = "earliest",
-            Scan = Scan with
-            {
-                ReadsCommitted = true,
-                Format = declaration.Format,
-                PriorityMax = Math.Min(declaration.PriorityMax, PriorityBacklog.PriorityMax),
-            },
+            Scan = Scan with { ReadsCommitted = true, Format = declaration.Format, PriorityMax = declaration.PriorityMax },
         };
     }
 }

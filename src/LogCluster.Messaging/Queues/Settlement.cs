@@ -14,4 +14,14 @@ public enum Settlement : sbyte
 
     /// <summary>The log no longer has it.</summary>
     Missing,
+
+    /// <summary>It goes back as a redelivery, but no attempt has failed. Release 0.9.0 does not know this.</summary>
+    Returned,
+}
+
+/// <summary>What the kinds of <see cref="Settlement"/> have in common.</summary>
+public static class Settlements
+{
+    /// <summary>A client has seen the record, and puts it back.</summary>
+    public static bool IsRequeue(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Returned;
 }

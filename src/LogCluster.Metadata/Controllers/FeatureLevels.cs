@@ -42,6 +42,9 @@ public static class FeatureLevels
     /// <summary>From this level of <see cref="SupportedFeatures.Own"/> on, the outbox of a stuck target may store a tail.</summary>
     public const short OutboxTailsOwnLevel = 1;
 
+    /// <summary>From this level on, a new queue may have 256 priorities, or the rules of RabbitMQ 4.3.</summary>
+    public const short QueueBehaviorsOwnLevel = 1;
+
     /// <summary>
     /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
     /// node.

@@ -9,6 +9,9 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 public static class ListeningSockets
 {
+    /// <summary>Both loopback addresses, also if the file of hosts has only one: some clients do not ask it (RFC 6761).</summary>
+    private const string Localhost = "localhost";
+
     /// <summary>How often to draw a free port. One that is free on the first address may be taken on another.</summary>
     private const int PortDrawsMax = 10;
 
@@ -20,6 +23,7 @@ public static class ListeningSockets
         Open(
             address.Host is "" or "0.0.0.0" ? [Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any]
                 : IPAddress.TryParse(address.Host, out var numeric) ? [numeric]
+                : address.Host == Localhost ? [IPAddress.Loopback, IPAddress.IPv6Loopback]
                 : SystemResolver.LookUp(address.Host),
             address.Port,
             backlog

@@ -70,6 +70,13 @@ public sealed class NodeAuthentication
     /// <summary>True if a listener has SASL.</summary>
     public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
 
+    /// <summary>For each listener with a certificate, when that or a link of its chain expires.</summary>
+    public IEnumerable<(string Listener, DateTimeOffset ExpiresAt)> CertificateExpiries =>
+        from context in _contexts
+        let expiry = context.Value.ExpiresAt
+        where expiry is not null
+        select (context.Key, expiry.Value);
+
     public Func<CredentialsImage> Credentials { get; set; } = () => CredentialsImage.Empty;
 
     internal ClientSecurity ToBrokers { get; private set; } = ClientSecurity.None;
@@ -283,14 +290,8 @@ public sealed class NodeAuthentication
             _logger.LogCertificatesKept(listener, fault);
     }
 
-    private IEnumerable<Measurement<long>> ObserveExpiries()
-    {
-        foreach (var (listener, context) in _contexts)
-        {
-            if (context.ExpiresAt is { } expiry)
-                yield return new(expiry.ToUnixTimeSeconds(), LabelOf(listener));
-        }
-    }
+    private IEnumerable<Measurement<long>> ObserveExpiries() =>
+        CertificateExpiries.Select(one => new Measurement<long>(one.ExpiresAt.ToUnixTimeSeconds(), LabelOf(one.Listener)));
 
     private static KeyValuePair<string, object?> LabelOf(string listener) => new("listener", listener);
 

@@ -226,7 +226,7 @@ internal sealed class Attachment : ILinkReceiver
         _unstored.Clear();
         // A message that was requeued may be with the client again.
         var offsets = update.State.Held.Select(held => held.Offset).ToHashSet();
-        update.Settled.RemoveAll(settled => (Settlement)settled.Outcome == Settlement.Requeued && offsets.Contains(settled.Offset));
+        update.Settled.RemoveAll(settled => ((Settlement)settled.Outcome).IsRequeue() && offsets.Contains(settled.Offset));
         update.WantsOne = WantsOne;
     }
 
@@ -239,7 +239,7 @@ internal sealed class Attachment : ILinkReceiver
         update.Serial = ++_serial;
         foreach (var settled in update.Settled)
         {
-            if (settled is { Outcome: (sbyte)Settlement.Requeued, FirstSerial: 0 })
+            if (settled.FirstSerial == 0 && ((Settlement)settled.Outcome).IsRequeue())
                 settled.FirstSerial = _serial;
         }
 

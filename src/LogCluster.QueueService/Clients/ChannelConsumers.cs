@@ -136,6 +136,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
 
     public void Settle(UnsettledDelivery delivery, Settlement outcome)
     {
+        // In any other queue, each requeue is a failed attempt.
+        if (outcome == Settlement.Returned && !delivery.Attachment.Queue.Record.FollowsRabbit43)
+            outcome = Settlement.Requeued;
         Unsettled.Remove(delivery);
         delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome);
         if (delivery.Consumer is not { } consumer)

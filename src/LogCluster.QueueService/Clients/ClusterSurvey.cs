@@ -19,6 +19,8 @@ internal readonly struct ClusterSurvey(Gateway gateway)
         return new()
         {
             MetadataOffset = gateway.Node.Image.NextOffset,
+            Node = survey.WantsMemory ? gateway.Node.Self.Value : 0,
+            ResidentBytes = survey.WantsMemory ? Environment.WorkingSet : 0,
             Leaders = await leaders.DescribeAsync(survey.Queues),
             Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
         };
@@ -35,6 +37,11 @@ internal readonly struct ClusterSurvey(Gateway gateway)
                 .SelectMany(result => result?.Connections ?? [])
                 .Where(connection => host is null || connection.VirtualHost == host),
         ];
+
+    public async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
+        (await AskAsync(new() { WantsMemory = true }))
+            .Where(result => result?.ResidentBytes > 0)
+            .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
 
     /// <summary>False if a broker has not responded.</summary>
     public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>

@@ -70,7 +70,9 @@ internal sealed class QueueOperations(ClientSession session)
     /// <summary>Null while the queue has no leader, or is on its way out.</summary>
     private async Task<QueueCounts?> TryDeclareAsync(string name, QueueRequest request)
     {
-        var isMissing = session.FindQueue(name, AclOperation.Describe) is null;
+        var known = session.FindQueue(name, AclOperation.Describe);
+        var isMissing = known is null;
+        request = WithDefaultType(request, known);
         if (request.Passive && isMissing)
             throw session.NotFound(Kind, name);
         await (isMissing ? CreateAsync(name, request) : session.ConfirmKnownAsync());
@@ -82,6 +84,18 @@ internal sealed class QueueOperations(ClientSession session)
         if (!request.Passive)
             await AdoptDeadLettersAsync(queue);
         return await TryCountAsync(queue, purges: false);
+    }
+
+    /// <summary>A durable queue without a type gets that of its virtual host. One that is older than this default keeps its own.</summary>
+    private QueueRequest WithDefaultType(QueueRequest request, AmqpQueue? known)
+    {
+        var arguments = new QueueArguments(request.Arguments);
+        var isQuorum =
+            request is { Durable: true, Exclusive: false, AutoDelete: false, Name.Length: > 0 }
+            && !arguments.NamesType
+            && Node.Config.AmqpQuorumVirtualHosts.Contains(session.VirtualHost, StringComparer.Ordinal)
+            && (known is null || new QueueArguments(known.Arguments).IsQuorum);
+        return isQuorum ? request with { Arguments = arguments.AsQuorum() } : request;
     }
 
     /// <summary>As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.</summary>
@@ -131,7 +145,7 @@ internal sealed class QueueOperations(ClientSession session)
     {
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
-        arguments.Check(described);
+        arguments.Check(described, QueueBehavior.OfNewQueue(Node));
         if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || Declarations.IsReserved(name)))
             throw AmqpException.Precondition(
                 $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
@@ -168,7 +182,8 @@ internal sealed class QueueOperations(ClientSession session)
     private QueueRecord Plan(string name, QueueRequest request, string resource)
     {
         var image = Node.Image;
-        var existing = new QueueArguments(request.Arguments).Topic;
+        var (arguments, behavior) = (new QueueArguments(request.Arguments), QueueBehavior.OfNewQueue(Node));
+        var existing = arguments.Topic;
         var isTemporary = IsTemporary(request);
         session.DependsOnNode |= isTemporary;
         var record = new QueueRecord
@@ -187,6 +202,8 @@ internal sealed class QueueOperations(ClientSession session)
             MetadataOffset = image.NextOffset,
             Owner = session.Rights.AsOwner,
             Creator = $"{session.Connection.Caller}",
+            HasPriority255 = arguments.PriorityMax == byte.MaxValue && (behavior.HasPriority255 || IsInMemory(request)),
+            FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
         };
         var queue = new AmqpQueue(record);
         session.Rights.Require(queue, AclOperation.Create, Resource.Topic(queue.AclName));

@@ -7,7 +7,7 @@ using LogCluster.Records;
 namespace LogCluster.QueueService.Messages;
 
 /// <summary>Finds the head of a message in its record, and the facts by which its queue treats it.</summary>
-internal sealed class MessageFormat(bool isDelayed) : IMessageFormat
+internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : IMessageFormat
 {
     /// <summary>Has the head of the message, so a consumer of AMQP gets exactly what was published.</summary>
     public const string HeadHeader = "amqp.head";
@@ -16,6 +16,9 @@ internal sealed class MessageFormat(bool isDelayed) : IMessageFormat
     public const string DueHeader = "amqp.due";
 
     public static MessageFormat Published { get; } = new(isDelayed: false);
+
+    /// <summary>A message without a priority has 4, as in a quorum queue of RabbitMQ 4.3.</summary>
+    public static MessageFormat WithMiddlePriority { get; } = new(isDelayed: false, defaultPriority: 4);
 
     /// <summary>The time of such a message is that at which it is due; 0 if it does not say.</summary>
     public static MessageFormat Delayed { get; } = new(isDelayed: true);
@@ -37,8 +40,8 @@ internal sealed class MessageFormat(bool isDelayed) : IMessageFormat
         if (isDelayed)
             return new(DueMsOf(record));
         return MayHaveTtlOrPriority(record) && FindPublished(record, body: [])?.Properties is { } properties
-            ? new(record.TimestampMs) { TtlMs = properties.TtlMs ?? long.MaxValue, Priority = (byte)properties.Priority }
-            : new(record.TimestampMs);
+            ? new(record.TimestampMs) { TtlMs = properties.TtlMs ?? long.MaxValue, Priority = properties.Priority ?? defaultPriority }
+            : new(record.TimestampMs) { Priority = defaultPriority };
     }
 
     /// <summary>Most messages have neither. Their flags show that without a copy of the head.</summary>

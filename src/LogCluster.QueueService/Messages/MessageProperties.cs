@@ -32,7 +32,7 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     public FieldTable Headers => Has(HeadersBit) ? new(Bytes[Find(HeadersBit)][sizeof(int)..]) : default;
 
-    public int Priority => Has(PriorityBit) ? Bytes.Span[Find(PriorityBit)][0] : 0;
+    public byte? Priority => Has(PriorityBit) ? Bytes.Span[Find(PriorityBit)][0] : null;
 
     public ReadOnlySpan<byte> EncodedCorrelationId => Bytes.Span[Find(CorrelationIdBit)];
 

@@ -118,7 +118,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             TtlMs = message.Properties.TtlMs ?? long.MaxValue,
             BodyBytes = message.Body.Length,
             SizeBytes = message.Bytes.Length,
-            Priority = (byte)Math.Min(message.Properties.Priority, _window.Settings.Scan.PriorityMax),
+            Priority = (byte)Math.Min(message.Properties.Priority ?? 0, _window.Settings.Scan.PriorityMax),
         };
         _window.Admit(new MemoryRecord(EndOffset, facts, message));
         _peakCount = Math.Max(_peakCount, _window.OpenCount);

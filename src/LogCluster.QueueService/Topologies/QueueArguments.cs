@@ -19,7 +19,9 @@ internal readonly record struct QueueArguments(FieldTable Table)
         SingleActiveKey,
         PriorityKey,
         "x-queue-mode",
-        .. QueueOptions.Keys.Where(key => key != QueueOptions.ConsumerTimeoutKey).Select(key => $"x-{key}"),
+        .. QueueOptions
+            .Keys.Where(key => key != QueueOptions.ConsumerTimeoutKey && !QueueOptions.IsRetryKey(key))
+            .Select(key => $"x-{key}"),
     ];
 
     public string Type => Table.Find(TypeKey)?.ToString() ?? "classic";
@@ -34,9 +36,14 @@ internal readonly record struct QueueArguments(FieldTable Table)
     /// <summary>The existing topic that the queue reads; null if it gets its own.</summary>
     public string? Topic => Table.Find(TopicKey)?.Text;
 
+    public bool NamesType => Table.Find(TypeKey) is not null;
+
+    /// <summary>These arguments, which name no type, for a quorum queue.</summary>
+    public FieldTable AsQuorum() => FieldTable.Of([.. Table.Fields, Field.Of(TypeKey, "quorum")]);
+
     /// <summary>Throws <see cref="AmqpException"/> unless a new queue may have them.</summary>
     /// <param name="queue">Describes the queue for the client.</param>
-    public void Check(string queue)
+    public void Check(string queue, QueueBehavior behavior)
     {
         foreach (var field in Table.Fields)
         {
@@ -45,8 +52,11 @@ internal readonly record struct QueueArguments(FieldTable Table)
                 TypeKey when field.Text == "stream" => "streams are not supported; read the topic of a queue with a client of Kafka",
                 TypeKey when field.Text is not ("classic" or "quorum") => "it must be classic or quorum",
                 PriorityKey when field.Integer is not (>= 0 and <= byte.MaxValue) => "it must be a number up to 255",
+                PriorityKey when IsQuorum && behavior.FollowsRabbit43 => null,
                 PriorityKey when IsQuorum || Topic is not null => "only a classic queue without x-topic has priorities",
                 "x-delivery-limit" when !IsQuorum => "only a quorum queue counts deliveries",
+                $"x-{QueueOptions.RetryTypeKey}" when IsQuorum && !behavior.FollowsRabbit43 && field.Text != "disabled" =>
+                    QueueBehavior.Rabbit43Need,
                 "x-max-length" or "x-max-length-bytes" when Topic is not null =>
                     "a queue over an existing topic has no limit of its length",
                 "x-dead-letter-routing-key" when Table.Find("x-dead-letter-exchange") is null => "it needs x-dead-letter-exchange",

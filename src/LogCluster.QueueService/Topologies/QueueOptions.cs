@@ -12,6 +12,9 @@ namespace LogCluster.QueueService.Topologies;
 internal sealed class QueueOptions
 {
     public const string ConsumerTimeoutKey = "consumer-timeout";
+    public const string RetryTypeKey = "delayed-retry-type";
+    private const string RetryMinKey = "delayed-retry-min";
+    private const string RetryMaxKey = "delayed-retry-max";
     private const string ExpiresKey = "expires";
     private const string TtlKey = "message-ttl";
     private const string LengthKey = "max-length";
@@ -23,6 +26,9 @@ internal sealed class QueueOptions
 
     /// <summary>That of RabbitMQ's quorum queues.</summary>
     private const int DefaultDeliveryLimit = 20;
+
+    /// <summary>That of a quorum queue in RabbitMQ 4.3.</summary>
+    private const int QuorumPriorityMax = 31;
 
     public QueueOptions(QueueRecord queue, AmqpPolicy? policy)
     {
@@ -36,12 +42,20 @@ internal sealed class QueueOptions
         // Through the default exchange and without a key, publishers choose the queue. An administrator's rights would reach every one.
         var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
+        var behavior = QueueBehavior.Of(queue);
         Declaration =
             queue.DelayedExchange.Length > 0
                 ? DelayedExchanges.Declaration
-                : new(MessageFormat.Published)
+                : new(behavior.FollowsRabbit43 ? MessageFormat.WithMiddlePriority : MessageFormat.Published)
                 {
-                    PriorityMax = arguments.PriorityMax,
+                    PriorityMax =
+                        !behavior.FollowsRabbit43 ? Math.Min(arguments.PriorityMax, byte.MaxValue - (behavior.HasPriority255 ? 0 : 1))
+                        : arguments.Topic is null ? QuorumPriorityMax
+                        : 0,
+                    RetryDelay =
+                        behavior.FollowsRabbit43 && First(RetryTypeKey)?.Text is { } type && First(RetryMinKey)?.Integer is { } minMs
+                            ? new(minMs, First(RetryMaxKey)?.Integer ?? minMs, type is "all" or "failed", type is "all" or "returned")
+                            : null,
                     TtlMs = Limit(TtlKey),
                     // RabbitMQ limits the returns, and the first delivery is none.
                     DeliveryLimit =
@@ -65,7 +79,20 @@ internal sealed class QueueOptions
 
     /// <summary>As a policy spells them. An argument has the prefix x-.</summary>
     public static IReadOnlyList<string> Keys { get; } =
-    [ExpiresKey, TtlKey, LengthKey, BytesKey, OverflowKey, DeliveryLimitKey, ExchangeKey, RoutingKey, ConsumerTimeoutKey];
+    [
+        ExpiresKey,
+        TtlKey,
+        LengthKey,
+        BytesKey,
+        OverflowKey,
+        DeliveryLimitKey,
+        ExchangeKey,
+        RoutingKey,
+        ConsumerTimeoutKey,
+        RetryTypeKey,
+        RetryMinKey,
+        RetryMaxKey,
+    ];
 
     /// <summary>The queue is deleted when it was not used for so long.</summary>
     public long? ExpiresMs { get; }
@@ -87,15 +114,22 @@ internal sealed class QueueOptions
     /// <summary>The caller that has named the exchange; empty if the cluster had no authorizer.</summary>
     public string DeadLetterOwner { get; }
 
+    public static bool IsRetryKey(string key) => key is RetryTypeKey or RetryMinKey or RetryMaxKey;
+
     /// <summary>Why a key cannot have this value; null if it can, or is not one of <see cref="Keys"/>.</summary>
     public static string? FaultOf(string key, Field value) =>
         key switch
         {
             ExpiresKey when value.Integer is not (> 0 and <= QueueArguments.DurationMsMax) =>
                 "it must be a positive number of milliseconds",
-            TtlKey or ConsumerTimeoutKey when value.Integer is not (>= 0 and <= QueueArguments.DurationMsMax) =>
+            TtlKey
+            or ConsumerTimeoutKey
+            or RetryMinKey
+            or RetryMaxKey when value.Integer is not (>= 0 and <= QueueArguments.DurationMsMax) =>
                 "it must be a number of milliseconds, up to ten years",
             LengthKey or BytesKey when value.Integer is not >= 0 => "it must be a number that is not negative",
+            RetryTypeKey when value.Text is not ("disabled" or "all" or "failed" or "returned") =>
+                "it must be disabled, all, failed or returned",
             DeliveryLimitKey when value.Integer is null => "it must be a number",
             OverflowKey when OverflowOf(value.Text) is null => "it must be drop-head, reject-publish or reject-publish-dlx",
             ExchangeKey or RoutingKey when value.Text is not { } text || Encoding.UTF8.GetByteCount(text) > byte.MaxValue =>

@@ -41,7 +41,7 @@ internal static class DevAmqp
             return false;
         try
         {
-            foreach (var socket in ListeningSockets.Open(new("127.0.0.1", port), backlog: 1))
+            foreach (var socket in ListeningSockets.Open(new("localhost", port), backlog: 1))
                 socket.Dispose();
             return true;
         }

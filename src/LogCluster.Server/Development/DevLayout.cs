@@ -23,8 +23,8 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public string Advice =>
         $"""
             {Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
-              echo 'hello, world' | kcat -b localhost:{Port} -P -t greetings
-              kcat -b localhost:{Port} -C -t greetings -o beginning -e
+              echo 'hello, world' | kcat -b {AddressOf(1)} -P -t greetings
+              kcat -b {AddressOf(1)} -C -t greetings -o beginning -e
             """;
 
     /// <summary><c>logcluster.http.listener</c> as the user gave it. The first node gets it, and the others the next ports.</summary>
@@ -110,12 +110,12 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private static bool HasData(string directory) => File.Exists(Path.Combine(directory, "meta.properties"));
 
-    private string ConsoleOf(int id) => $"logcluster.console.listener=127.0.0.1:{Port + ConsolePortOffset + id - 1}";
+    private string ConsoleOf(int id) => $"logcluster.console.listener=localhost:{Port + ConsolePortOffset + id - 1}";
 
-    private string[] AmqpOf(int id) => AmqpIds.Contains(id) ? [$"{AmqpKey}=PLAINTEXT://127.0.0.1:{AmqpPortOf(id)}"] : [];
+    private string[] AmqpOf(int id) => AmqpIds.Contains(id) ? [$"{AmqpKey}=PLAINTEXT://localhost:{AmqpPortOf(id)}"] : [];
 
     private string[] ManagementOf(int id) =>
-        ManagementIds.Contains(id) ? [$"{ManagementPort.ListenerKey}=127.0.0.1:{ManagementPortOf(id)}"] : [];
+        ManagementIds.Contains(id) ? [$"{ManagementPort.ListenerKey}=localhost:{ManagementPortOf(id)}"] : [];
 
     private static string[] Moved(string key, string? listener, int id) =>
         listener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(listener.AsSpan(colon + 1), out var port) && port > 0

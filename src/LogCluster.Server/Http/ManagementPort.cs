@@ -1,4 +1,3 @@
-using System.Text.Json.Nodes;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker;
 using LogCluster.Core;
@@ -24,6 +23,9 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     public const string ListenerKey = "amqp.management.listener";
 
     private const string Root = "/api/";
+
+    /// <summary>Some clients, such as the checks of Nagios, send their password only to this realm.</summary>
+    private const string Realm = "RabbitMQ Management";
 
     /// <summary>Calls with larger bodies take turns, which bounds their memory.</summary>
     private const int SmallBodyBytes = 128 << 10;
@@ -80,7 +82,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     private void Map(WebApplication app)
     {
         app.Use((context, next) => RefusalOf(context.Request) is { } refusal ? WriteAsync(context, refusal) : next(context));
-        app.Use(HttpCaller.UseBasicLoginAsync);
+        app.Use((context, next) => HttpCaller.UseBasicLoginAsync(context, next, Realm));
         app.Run(async context => await WriteAsync(context, await ServeAsync(context)));
     }
 
@@ -98,16 +100,15 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         var caller = HttpCaller.Of(context);
         if (caller.Principal == Principal.Anonymous && !(AdmitsGuest(node) && context.Request.Headers.Authorization == GuestLogin))
         {
-            HttpCaller.Challenge(context.Response);
+            HttpCaller.Challenge(context.Response, Realm);
             return ManagementResponse.Error(401, "not_authorized", "Not_Authorized");
         }
 
         var request = new ManagementRequest(caller, context.Request.Method, target[Root.Length..]);
         try
         {
-            return request.Target.Split('?')[0].Split('/') is ["health", "checks", .. var check]
-                ? await CheckAsync(check, caller)
-                : await ForwardAsync(request, context);
+            var checks = new ManagementChecks(node, (context.Connection.LocalPort, context.Request.IsHttps));
+            return await checks.TryServeAsync(request.Path, caller) ?? await ForwardAsync(request, context);
         }
         catch (Exception e) when (e is not (IOException or OperationCanceledException))
         {
@@ -126,25 +127,6 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         using var body = new MemoryStream();
         await reader.CopyToAsync(body, context.RequestAborted);
         return await node.ManageAmqpAsync(request with { Body = body.GetBuffer().AsMemory(0, (int)body.Length) });
-    }
-
-    private async Task<ManagementResponse> CheckAsync(string[] check, Caller caller)
-    {
-        var reasons = check switch
-        {
-            ["alarms" or "local-alarms" or "virtual-hosts" or "is-in-service" or "ready-to-serve-clients"] => node.ReasonsNotReady,
-            ["node-is-quorum-critical"] => (await node.CheckStopAsync()).Reasons,
-            ["port-listener", var port] => node.AmqpAddresses.Any(listener => $"{listener.Address.Port}" == port)
-                ? []
-                : ["No active listener"],
-            _ => null,
-        };
-        if (reasons is null)
-            return ManagementResponse.Missing;
-        var shown = string.Join(' ', HttpPages.Shown(reasons, node.AccessOf(caller, "a health check")));
-        return reasons is []
-            ? ManagementResponse.Of(new JsonObject { ["status"] = "ok" })
-            : ManagementResponse.Of(new JsonObject { ["status"] = "failed", ["reason"] = shown }, 503);
     }
 
     private static async Task WriteAsync(HttpContext context, ManagementResponse result)

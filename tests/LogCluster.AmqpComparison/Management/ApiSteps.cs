@@ -18,7 +18,7 @@ internal sealed class ApiSteps(ApiPorts ports, string rabbitmqadmin) : IAsyncDis
     private IConnection? _client;
 
     public List<ApiStep> All =>
-        [.. OfEasyNetQ, .. OfAdmin, Change(() => _api.DeleteVhostAsync(Host)), Read(() => _api.GetQueuesAsync(Host))];
+        [.. OfEasyNetQ, .. OfAdmin, .. OfOtherTools, Change(() => _api.DeleteVhostAsync(Host)), Read(() => _api.GetQueuesAsync(Host))];
 
     private ApiStep[] OfEasyNetQ =>
         [
@@ -95,6 +95,35 @@ internal sealed class ApiSteps(ApiPorts ports, string rabbitmqadmin) : IAsyncDis
             Admin("show overview product_name"),
         ];
 
+    /// <summary>The reads of probes, of Terraform and of monitors.</summary>
+    private IEnumerable<ApiStep> OfOtherTools =>
+        new[]
+        {
+            $"vhost-limits/{Host}",
+            "vhost-limits/none",
+            "user-limits",
+            $"operator-policies/{Host}",
+            $"operator-policies/{Host}/none",
+            $"parameters/shovel/{Host}",
+            $"vhosts/{Host}/topic-permissions",
+            "nodes/none",
+            "nodes/none/memory",
+            "channels/none",
+            "connections/username/none",
+            $"queues/{Host}?page=1&use_regex=true&name=%5E(%3F!out)&columns=name",
+            "healthchecks/node",
+            "health/checks/protocol-listener/amqp",
+            "health/checks/protocol-listener/mqtt",
+            $"health/checks/port-listener/{ports.Http}",
+            "health/checks/port-listener/x",
+            "health/checks/certificate-expiration/1/days",
+            "health/checks/certificate-expiration/1/eons",
+            "health/checks/below-node-connection-limit",
+            "health/checks/ready-to-serve-clients",
+            "health/checks/metadata-store/initialized",
+            $"health/checks/quorum-queues-without-elected-leaders/vhost/{Host}/pattern/box",
+        }.Select(Get);
+
     public async ValueTask DisposeAsync()
     {
         await (_client?.DisposeAsync() ?? default);
@@ -122,6 +151,19 @@ internal sealed class ApiSteps(ApiPorts ports, string rabbitmqadmin) : IAsyncDis
             },
             name
         );
+
+    /// <summary>Compares the status, and the body of a success. Of a health check only its verdict counts.</summary>
+    private ApiStep Get(string path) => new($"GET {path}", IsRead: true, async () =>
+        {
+            using var http = new HttpClient
+            {
+                DefaultRequestHeaders = { Authorization = new("Basic", Convert.ToBase64String("guest:guest"u8)) },
+            };
+            using var response = await http.GetAsync(new Uri(ports.Address, $"api/{path}"));
+            var body = response.IsSuccessStatusCode ? JsonNode.Parse(await response.Content.ReadAsStringAsync()) : null;
+            var compared = path.StartsWith("health", StringComparison.Ordinal) ? body?["status"]?.DeepClone() : body;
+            return new JsonObject { ["status"] = (int)response.StatusCode, ["body"] = compared };
+        });
 
     /// <summary>Each of these must succeed.</summary>
     private ApiStep Admin(string command) =>

@@ -31,6 +31,21 @@ public sealed class AmqpPriorityTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_highest_priority_overtakes_the_one_below_it(bool isExclusive)
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("jobs", new() { ["x-max-priority"] = 255 }, isExclusive);
+            foreach (var priority in new[] { 0, 254, 255 })
+                await channel.PublishAsync("", "jobs", $"{priority}", new() { ["priority"] = priority });
+            Assert.Equal(["255", "254", "0"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Theory]
     [InlineData(150)]
     [InlineData(700)]
     public void A_slow_worker_with_a_global_prefetch_serves_all_its_queues(int workMs)

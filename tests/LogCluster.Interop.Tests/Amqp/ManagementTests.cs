@@ -65,6 +65,64 @@ public sealed class ManagementTests(AmqpFixture node) : IClassFixture<AmqpFixtur
         Assert.Equal("parcels", await _api.ReadAsync("queues/depot/parcels/bindings", "routing_key"));
     }
 
+    [Theory]
+    [InlineData(200, "GET health/checks/protocol-listener/amqp091%2Chttp")]
+    [InlineData(503, "GET health/checks/protocol-listener/amqp,mqtt")]
+    [InlineData(400, "GET health/checks/port-listener/x")]
+    [InlineData(200, "GET health/checks/certificate-expiration/1/days")]
+    [InlineData(400, "GET health/checks/certificate-expiration/1/eons")]
+    [InlineData(200, "GET health/checks/below-node-connection-limit")]
+    [InlineData(200, "GET health/checks/metadata-store/initialized/with-data")]
+    [InlineData(200, "GET health/checks/quorum-queues-without-elected-leaders/vhost/%2F/pattern/%5E(%3F!amq)")]
+    [InlineData(404, "GET health/checks/unknown")]
+    [InlineData(200, "GET healthchecks/node")]
+    [InlineData(200, "GET vhost-limits/%2F")]
+    [InlineData(404, "GET vhost-limits/none")]
+    [InlineData(400, "PUT vhost-limits/%2F/max-queues")]
+    [InlineData(200, "GET parameters/shovel/%2F")]
+    [InlineData(404, "GET operator-policies/%2F/none")]
+    [InlineData(200, "GET queues?use_regex=true&name=%5E(%3F!amq)")]
+    [InlineData(400, "GET queues?use_regex=true&name=(")]
+    [InlineData(404, "GET nodes/none/memory")]
+    public Task A_call_of_a_tool_gets_its_status(int status, string call) => _api.ExpectAsync(status, call);
+
+    [Fact]
+    public async Task Tools_find_the_realm_and_the_flag_that_they_expect_and_can_read_each_node()
+    {
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        using var refusal = await http.GetAsync(new Uri($"http://127.0.0.1:{node.ApiPort}/api/overview"));
+        Assert.Contains("realm=\"RabbitMQ Management\"", $"{refusal.Headers.WwwAuthenticate}", StringComparison.Ordinal);
+        Assert.Contains("stream_queue enabled", await _api.ReadAsync("feature-flags", "name", "state"), StringComparison.Ordinal);
+        foreach (var name in (await _api.ReadAsync("nodes", "name")).Split("; "))
+        {
+            Assert.Matches(@"^true \d{8,}$", await _api.ReadAsync($"nodes/{name}", "running", "mem_used"));
+            Assert.Matches(@"^\d{8,}$", await _api.ReadAsync($"nodes/{name}/memory", "memory.total.rss"));
+        }
+    }
+
+    [Fact]
+    public async Task A_pattern_that_backtracks_without_end_is_refused()
+    {
+        var queue = $"queues/%2F/{new string('a', 60)}!";
+        await _api.ExpectAsync(201, $"PUT {queue}");
+        await _api.ExpectAsync(400, $"GET queues?use_regex=true&name={Uri.EscapeDataString("^(?!x)(a|aa)+$")}");
+        await _api.ExpectAsync(204, $"DELETE {queue}");
+    }
+
+    [Fact]
+    public async Task The_settings_of_a_virtual_host_count_or_are_refused()
+    {
+        await _api.ExpectAsync(400, "PUT vhosts/safe", new { default_queue_type = "stream" });
+        await _api.ExpectAsync(400, "PUT vhosts/safe", new { protected_from_deletion = true });
+        await _api.ExpectAsync(201, "PUT vhosts/safe", new { default_queue_type = "quorum" });
+        await _api.ExpectAsync(201, "PUT queues/safe/orders", new { durable = true });
+        Assert.Equal("quorum", await _api.ReadAsync("queues/safe/orders", "type"));
+        await _api.ExpectAsync(204, "DELETE vhosts/safe");
+        await _api.ExpectAsync(201, "PUT vhosts/safe");
+        Assert.Equal("classic", await _api.ReadAsync("vhosts/safe", "default_queue_type"));
+        await _api.ExpectAsync(204, "DELETE vhosts/safe");
+    }
+
     [Fact]
     public async Task An_import_with_a_missing_feature_changes_nothing()
     {

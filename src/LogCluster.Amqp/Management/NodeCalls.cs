@@ -1,0 +1,59 @@
+using System.Text.Json.Nodes;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>The brokers. Their figures need the right to describe the cluster, and a node that does not respond has none.</summary>
+internal sealed class NodeCalls(ApiCall call)
+{
+    public async Task<ManagementResponse> ListAsync()
+    {
+        var resident = await ResidentBytesAsync();
+        return call.Many(call.Node.Image.Brokers.Values, broker => RowOf(broker, resident));
+    }
+
+    public async Task<ManagementResponse> ReadAsync(string name) =>
+        call.One(Find(name) is { } broker ? RowOf(broker, await ResidentBytesAsync()) : null);
+
+    public async Task<ManagementResponse> ReadMemoryAsync(string name)
+    {
+        call.RequireOnCluster($"node '{name}'", AclOperation.Describe);
+        if (Find(name) is not { } broker)
+            return ManagementResponse.Missing;
+        JsonNode memory = (await ResidentBytesAsync()).TryGetValue(broker.Id, out var bytes)
+            ? new JsonObject
+            {
+                ["strategy"] = "rss",
+                ["total"] = new JsonObject { ["rss"] = bytes },
+            }
+            : "not_available";
+        return call.One(new() { ["memory"] = memory });
+    }
+
+    /// <summary>RabbitMQ's oldest health check, which may name another node.</summary>
+    public ManagementResponse Check(string name) =>
+        Find(name) is { } broker
+            ? ManagementResponse.OfCheck(broker.IsFenced ? "The node is not running." : null)
+            : ManagementResponse.Missing;
+
+    private static JsonObject RowOf(BrokerImage broker, Dictionary<NodeId, long> residentBytes)
+    {
+        var row = new JsonObject
+        {
+            ["name"] = ApiCall.NameOf(broker.Id),
+            ["type"] = "disc",
+            ["running"] = !broker.IsFenced,
+            ["being_drained"] = broker.IsInControlledShutdown,
+        };
+        if (residentBytes.TryGetValue(broker.Id, out var bytes))
+            row["mem_used"] = bytes;
+        return row;
+    }
+
+    private BrokerImage? Find(string name) => call.Node.Image.Brokers.Values.FirstOrDefault(broker => ApiCall.NameOf(broker.Id) == name);
+
+    private async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
+        call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? await call.Survey.ResidentBytesAsync() : [];
+}

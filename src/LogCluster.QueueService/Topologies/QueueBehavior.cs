@@ -1,0 +1,25 @@
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// The rules that a queue gets at its declaration, and keeps, because its stored state depends on them. Release 0.9.0 knows neither, so
+/// both wait until an upgrade is finalized.
+/// </summary>
+/// <param name="HasPriority255">Otherwise the priorities 254 and 255 are one.</param>
+/// <param name="FollowsRabbit43">
+/// As a quorum queue it has the rules of RabbitMQ 4.3: 32 priorities, delayed retries, and free returns.
+/// </param>
+internal readonly record struct QueueBehavior(bool HasPriority255, bool FollowsRabbit43)
+{
+    public const string Rabbit43Need = "it needs amqp.quorum.queue.behavior=4.3, in a cluster whose upgrade is finalized";
+
+    public static QueueBehavior Of(QueueRecord queue) => new(queue.HasPriority255, queue.FollowsRabbit43);
+
+    public static QueueBehavior OfNewQueue(AmqpContext node) =>
+        node.Image.OwnLevel >= FeatureLevels.QueueBehaviorsOwnLevel
+            ? new(HasPriority255: true, node.Config.AmqpQuorumQueueBehavior == "4.3")
+            : default;
+}
