@@ -353,11 +353,16 @@ internal sealed class Dispatcher
         message.Headers.RemoveAll(header =>
             !message.IsCopy && header.Name is QueueHeaders.Action or QueueHeaders.Cron or QueueHeaders.CronAuthor
         );
-        if (_exchange.Instructions.Router.TargetsOf(message) is [_, ..] targets)
+        var work = new RoutingWork(Router.StepsMax);
+        var targets = _exchange.Instructions.Router.TargetsOf(message, work);
+        _exchange.ChargedSteps += work.ChargedSteps;
+        if (targets is [_, ..])
         {
             _outboxes.Add(message, targets);
         }
-        else if (!_outboxes.TryDeadLetter(message, _exchange.Id.Topic, "it matches no binding"))
+        else if (
+            !_outboxes.TryDeadLetter(message, _exchange.Id.Topic, work.IsExceeded ? "it is too costly to route" : "it matches no binding")
+        )
         {
             _unroutable.Put(new(State.NextSerial++, 0), VersionPrefix.Encode(message));
             State.Unroutable++;

@@ -1,6 +1,7 @@
 using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Messaging.Store;
@@ -143,6 +144,17 @@ internal sealed class Exchange
             State.Position = foreignCount + Store.Blobs.AppendedCount;
         _memory.Set(Store.MemoryBytes + (_source?.MemoryBytes ?? 0));
         return mustCommit || hasStepped || State.Position > position;
+    }
+
+    /// <summary>
+    /// Charges the costly routing since the last call, and returns for how long the exchange must pause. The exchanges of a tenant share
+    /// one account.
+    /// </summary>
+    public TimeSpan ChargeRouting()
+    {
+        var (steps, topic) = (_context.ChargedSteps, _context.Id.Topic);
+        _context.ChargedSteps = 0;
+        return TimeSpan.FromMilliseconds(steps == 0 ? 0 : _services.Debts.Charge(Tenants.Of(topic) ?? topic, steps));
     }
 
     /// <summary>The next step of a burst waits a moment for the shipments of the last one. But it keeps up with producers.</summary>
@@ -307,7 +319,7 @@ internal sealed class Exchange
         {
             if (records.Current.Offset < State.Position)
                 continue;
-            if (Store.UncommittedBytes >= _context.StepBytes)
+            if (_context.IsTurnFull)
                 return false;
             if (!_dispatcher.TryAccept(ExchangeMessages.CopyOf(records.Current), records.Current.TimestampMs))
                 return false;

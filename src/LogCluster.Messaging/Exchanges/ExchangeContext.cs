@@ -25,6 +25,8 @@ internal sealed class ExchangeContext(
     TimeProvider time
 )
 {
+    private const int TurnSteps = 10 * Router.StepsMax;
+
     private static int StepBytesMin => Knob.Of(16 << 10, min: 256);
 
     /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
@@ -60,6 +62,12 @@ internal sealed class ExchangeContext(
     /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
     public int StepBytes => (int)Math.Min(TurnBytes, Math.Max(StepBytesMin, memory.FreeBytes / 16));
 
+    /// <summary>The costly routing of this turn; see <see cref="RoutingWork.ChargedSteps"/>.</summary>
+    public long ChargedSteps { get; set; }
+
+    /// <summary>The turn has changed or routed so much that it reads no further record.</summary>
+    public bool IsTurnFull => Store.UncommittedBytes >= StepBytes || ChargedSteps >= TurnSteps;
+
     public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
 
     public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
@@ -84,6 +92,8 @@ public sealed record ExchangeServices(
         new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
 
     public BurstPace Pace { get; } = new();
+
+    public RoutingDebts Debts { get; } = new(Runtime.Time);
 
     internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
 

@@ -115,7 +115,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             var sleep = await InTurnAsync(() => Work(exchange));
             await Task.Yield();
-            await _watch.WaitAsync(sleep, wantsRecords: true);
+            var pause = exchange.ChargeRouting();
+            if (pause > TimeSpan.Zero)
+                await _watch.PauseAsync(pause);
+            await _watch.WaitAsync(sleep > pause ? sleep - pause : TimeSpan.Zero, wantsRecords: true);
         }
     }
 

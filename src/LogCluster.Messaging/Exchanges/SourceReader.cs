@@ -120,7 +120,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         {
             if (records.Current.Offset < State.SourcePosition)
                 continue;
-            if (exchange.Store.UncommittedBytes >= exchange.StepBytes)
+            if (exchange.IsTurnFull)
                 return false;
             var message = ExchangeMessages.CopyOf(records.Current);
             message.IsCopy = true;

@@ -1,52 +1,68 @@
+using System.Collections.Immutable;
+
 namespace LogCluster.Messaging.Routing;
 
 /// <summary>
 /// The bindings of a topic exchange, as a trie of their words. A star takes one word, and a hash any number. A match follows all possible
-/// branches at once, word by word, as one simulates an NFA. So many hashes in a pattern cause no backtracking. Any number of threads may
-/// match while none changes it.
+/// branches at once, word by word, as one simulates an NFA. So many hashes in a pattern cause no backtracking. Immutable: a change copies
+/// only the branches of its pattern.
 /// </summary>
 public sealed class PatternTree<TBinding>
 {
     private const string Star = "*";
     private const string Hash = "#";
 
-    private readonly Branch _root = new(null, "");
+    private static readonly ImmutableDictionary<string, Branch> NoWords = ImmutableDictionary.Create<string, Branch>(
+        StringComparer.Ordinal,
+        ReferenceEqualityComparer.Instance
+    );
 
-    public void Add(string pattern, TBinding binding)
+    private readonly ImmutableSortedSet<TBinding> _none;
+    private readonly Branch _root;
+
+    /// <param name="order">The order in which the bindings of one pattern match.</param>
+    public PatternTree(IComparer<TBinding> order)
     {
-        var branch = _root;
-        foreach (var word in WordsOf(pattern))
-        {
-            branch.Children ??= new(StringComparer.Ordinal);
-            if (!branch.Children.TryGetValue(word, out var child))
-                branch.Children[word] = child = new(branch, word);
-            branch = child;
-        }
-
-        (branch.Bindings ??= []).Add(binding);
+        _none = ImmutableSortedSet.Create(order);
+        _root = new(IsHash: false, _none, NoWords);
     }
+
+    private PatternTree(ImmutableSortedSet<TBinding> none, Branch root) => (_none, _root) = (none, root);
+
+    public PatternTree<TBinding> With(string pattern, TBinding binding) => Change(pattern, bindings => bindings.Add(binding));
 
     /// <summary>Removes a binding that was added with this pattern.</summary>
-    public void Remove(string pattern, TBinding binding)
-    {
-        var branch = WordsOf(pattern).Aggregate(_root, (parent, word) => parent.Children![word]);
-        branch.Bindings!.Remove(binding);
-        for (; branch is { Parent: not null, Bindings: null or { Count: 0 }, Children: null or { Count: 0 } }; branch = branch.Parent)
-            branch.Parent.Children!.Remove(branch.Word);
-    }
+    public PatternTree<TBinding> Without(string pattern, TBinding binding) => Change(pattern, bindings => bindings.Remove(binding));
 
-    /// <summary>Adds the bindings that match any of the keys, each one once.</summary>
-    public void Match(List<string> keys, List<TBinding> matches)
+    /// <summary>Adds the bindings that match any of the keys, each one once, unless the work is exceeded.</summary>
+    public void Match(List<string> keys, List<TBinding> matches, RoutingWork work)
     {
-        foreach (var branch in keys is [var only] ? Reach(only) : keys.SelectMany(Reach).Distinct())
+        var reached = keys is [var only]
+            ? Reach(only, work)
+            : keys.SelectMany(key => Reach(key, work)).Distinct<Branch>(ReferenceEqualityComparer.Instance);
+        foreach (var branch in reached)
         {
-            if (branch.Bindings is { } bindings)
-                matches.AddRange(bindings);
+            if (!branch.Bindings.IsEmpty && work.TrySpend(branch.Bindings.Count))
+                matches.AddRange(branch.Bindings);
         }
     }
 
-    private List<Branch> Reach(string key)
+    private PatternTree<TBinding> Change(string pattern, Func<ImmutableSortedSet<TBinding>, ImmutableSortedSet<TBinding>> change)
     {
+        var words = WordsOf(pattern);
+        List<Branch> path = [_root];
+        foreach (var word in words)
+            path.Add(path[^1].Find(word) ?? new(word == Hash, _none, NoWords));
+        var changed = path[^1] with { Bindings = change(path[^1].Bindings) };
+        for (var i = words.Length - 1; i >= 0; i--)
+            changed = path[i].With(words[i], changed.IsEmpty ? null : changed);
+        return new(_none, changed);
+    }
+
+    private List<Branch> Reach(string key, RoutingWork work)
+    {
+        if (!work.TryRead(key.Length))
+            return [];
         List<Branch> reached = [];
         List<Branch> former = [];
         // A hash stays reached for good, and no other branch can be reached twice for one word.
@@ -56,26 +72,26 @@ public sealed class PatternTree<TBinding>
         {
             (former, reached) = (reached, former);
             reached.Clear();
+            if (!work.TrySpend(1 + (former.Count * (1L + (word.Length / 64)))))
+                return [];
             foreach (var branch in former)
             {
-                if (branch.Word == Hash)
+                if (branch.IsHash)
                     reached.Add(branch);
-                Enter(branch.Children?.GetValueOrDefault(Star));
-                Enter(word is Star or Hash ? null : branch.Children?.GetValueOrDefault(word));
+                Enter(branch.OfStar);
+                Enter(branch.Words.IsEmpty ? null : branch.Words.GetValueOrDefault(word));
             }
         }
 
-        return reached;
+        return work.TrySpend(reached.Count) ? reached : [];
 
         // A hash may take no word, so it is reached with its parent.
         void Enter(Branch? branch)
         {
-            for (; branch is not null; branch = branch.Children?.GetValueOrDefault(Hash))
+            for (; branch is not null; branch = branch.OfHash)
             {
-                if (branch.Word == Hash && hashes?.Contains(branch) == true)
+                if (branch.IsHash && !(hashes ??= new(ReferenceEqualityComparer.Instance)).Add(branch))
                     return;
-                if (branch.Word == Hash)
-                    (hashes ??= []).Add(branch);
                 reached.Add(branch);
             }
         }
@@ -83,14 +99,30 @@ public sealed class PatternTree<TBinding>
 
     private static string[] WordsOf(string key) => key.Length == 0 ? [] : key.Split('.');
 
-    private sealed class Branch(Branch? parent, string word)
+    /// <param name="Words">The children for all words but the two wildcards.</param>
+    private sealed record Branch(bool IsHash, ImmutableSortedSet<TBinding> Bindings, ImmutableDictionary<string, Branch> Words)
     {
-        public Branch? Parent => parent;
+        public Branch? OfStar { get; private init; }
 
-        public string Word => word;
+        public Branch? OfHash { get; private init; }
 
-        public Dictionary<string, Branch>? Children { get; set; }
+        public bool IsEmpty => Bindings.IsEmpty && Words.IsEmpty && OfStar is null && OfHash is null;
 
-        public HashSet<TBinding>? Bindings { get; set; }
+        public Branch? Find(string word) =>
+            word switch
+            {
+                Star => OfStar,
+                Hash => OfHash,
+                _ => Words.GetValueOrDefault(word),
+            };
+
+        /// <param name="child">Null removes it.</param>
+        public Branch With(string word, Branch? child) =>
+            word switch
+            {
+                Star => this with { OfStar = child },
+                Hash => this with { OfHash = child },
+                _ => this with { Words = child is null ? Words.Remove(word) : Words.SetItem(word, child) },
+            };
     }
 }

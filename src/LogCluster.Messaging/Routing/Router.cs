@@ -9,13 +9,16 @@ namespace LogCluster.Messaging.Routing;
 /// <summary>Finds the targets of a message in an exchange topic, with the same indexes as an exchange of AMQP. Immutable.</summary>
 public sealed class Router(ExchangeSettings settings)
 {
+    /// <summary>The limit of the <see cref="RoutingWork"/> for a message. It is low, because a turn routes hundreds at once.</summary>
+    public const int StepsMax = 50_000;
+
     private const string MatchAny = "x-match=any";
     private const string MatchAll = "x-match=all";
 
     /// <summary>The indexes name a binding by its place in this list.</summary>
     private readonly string[] _topics = [.. settings.Bindings.Select(binding => binding.Topic)];
     private readonly string[] _all = [.. settings.Bindings.Select(binding => binding.Topic).Distinct(StringComparer.Ordinal)];
-    private readonly Action<ExchangeMessage, List<int>>? _match = IndexOf(settings);
+    private readonly Action<ExchangeMessage, List<int>, RoutingWork>? _match = IndexOf(settings);
 
     /// <summary>Changes with every setting that could give an unroutable message a place.</summary>
     public long Hash { get; } =
@@ -29,13 +32,16 @@ public sealed class Router(ExchangeSettings settings)
         Encoding.UTF8.GetString((message.Find(QueueHeaders.RoutingKey) ?? message.Key ?? default).Span);
 
     /// <summary>The topics that get a message, in the order of their bindings: each one once, however many of its bindings match.</summary>
-    public string[] TargetsOf(ExchangeMessage message)
+    /// <returns>None if the work is exceeded.</returns>
+    public string[] TargetsOf(ExchangeMessage message, RoutingWork work)
     {
         var targets = _all;
         if (_match is not null)
         {
             List<int> matches = [];
-            _match(message, matches);
+            _match(message, matches, work);
+            if (work.IsExceeded)
+                return [];
             targets = matches is [var only]
                 ? [_topics[only]]
                 : [.. matches.Order().Select(place => _topics[place]).Distinct(StringComparer.Ordinal)];
@@ -45,7 +51,7 @@ public sealed class Router(ExchangeSettings settings)
     }
 
     /// <summary>Indexes the bindings, and returns the search in that index. Null for a fanout, which needs none.</summary>
-    private static Action<ExchangeMessage, List<int>>? IndexOf(ExchangeSettings settings)
+    private static Action<ExchangeMessage, List<int>, RoutingWork>? IndexOf(ExchangeSettings settings)
     {
         var patterns = settings.Bindings.Select((binding, place) => (Pattern: binding.Pattern ?? "", Place: place)).ToList();
         switch (settings.Type)
@@ -55,23 +61,24 @@ public sealed class Router(ExchangeSettings settings)
             case ExchangeType.Direct:
                 var byKey = new SetsByKey<string, int>();
                 patterns.ForEach(one => byKey.Add(one.Pattern, one.Place));
-                return (message, matches) => matches.AddRange(byKey[KeyOf(message)]);
+                return (message, matches, _) => matches.AddRange(byKey[KeyOf(message)]);
             case ExchangeType.Topic:
-                var tree = new PatternTree<int>();
-                patterns.ForEach(one => tree.Add(one.Pattern, one.Place));
-                return (message, matches) => tree.Match([KeyOf(message)], matches);
+                var tree = patterns.Aggregate(new PatternTree<int>(Comparer<int>.Default), (some, one) =>
+                    some.With(one.Pattern, one.Place)
+                );
+                return (message, matches, work) => tree.Match([KeyOf(message)], matches, work);
             default:
-                var index = new HeaderIndex<int>();
+                var index = new HeaderIndex<int>(Comparer<int>.Default);
                 var names = new HashSet<string>(StringComparer.Ordinal);
                 foreach (var (pattern, place) in patterns)
                 {
                     var pairs = pattern.Length == 0 ? [] : pattern.Split('&');
                     HeaderCondition[] conditions = [.. pairs.Where(pair => pair is not (MatchAny or MatchAll)).Select(ConditionOf)];
-                    index.Add(conditions, needsAll: !pairs.Contains(MatchAny, StringComparer.Ordinal), place);
+                    index = index.With(conditions, needsAll: !pairs.Contains(MatchAny, StringComparer.Ordinal), place);
                     names.UnionWith(conditions.Select(condition => condition.Name).OfType<string>());
                 }
 
-                return (message, matches) => index.Match(HeadersOf(message, names), matches);
+                return (message, matches, work) => index.Match(HeadersOf(message, names), matches, work);
         }
     }
 

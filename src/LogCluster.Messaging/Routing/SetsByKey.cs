@@ -1,6 +1,6 @@
 namespace LogCluster.Messaging.Routing;
 
-/// <summary>Sets of items by a key, such as the bindings of a direct exchange. An empty set takes no room. Not thread-safe.</summary>
+/// <summary>Sets of items by a key, such as the bindings that lead to a queue. An empty set takes no room. Not thread-safe.</summary>
 public sealed class SetsByKey<TKey, TItem>
     where TKey : notnull
 {

@@ -1,5 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Messaging.Routing;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
@@ -154,8 +155,12 @@ internal sealed class ChannelPublisher
         FindKeys(request.Key, headers);
         if (exchange is not null)
         {
-            routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues) is not null;
-            return routed;
+            var work = new RoutingWork(RoutingTable.StepsMax);
+            routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues, work) is not null;
+            Charge(work);
+            return work.IsExceeded
+                ? throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys")
+                : routed;
         }
 
         foreach (var key in _keys)
@@ -167,6 +172,13 @@ internal sealed class ChannelPublisher
         }
 
         return routed;
+    }
+
+    /// <summary>The connection starts no further method until its user has paid for costly routing.</summary>
+    private void Charge(RoutingWork work)
+    {
+        if (Node.RoutingDebts.Charge(_session.Connection.Caller.Principal.Name, work.ChargedSteps) is > 0 and var pauseMs)
+            _session.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
     }
 
     /// <summary>Checks the properties that have a meaning, and returns the message as consumers get it.</summary>

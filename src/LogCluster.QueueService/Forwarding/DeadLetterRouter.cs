@@ -253,11 +253,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         const int DeniedPerRetryMs = 10;
         var (route, monotonicMs, room) = (Route, Node.MonotonicMs, Room);
         var (acls, topologyVersion) = (Node.Image.Acls, services.Topology.Version);
-        var (readBytes, writtenBytes) = (0L, 0L);
+        var (readBytes, writtenBytes, pauseMs) = (0L, 0L, 0L);
         var due = _unrouted.Take(LettersPerTurn).TakeWhile(offset => _letters[offset].NotBeforeMs <= monotonicMs);
         foreach (var (offset, message) in Compose([.. due]))
         {
-            var (targets, denial) = message is null ? ([], null) : route.Find(message.Value);
+            var (targets, denial, debtMs) = message is null ? ([], null, 0L) : route.Find(message.Value);
+            pauseMs = debtMs;
             _unrouted.Dequeue();
             if (denial is null)
             {
@@ -273,11 +274,11 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             room -= targets.Count;
             readBytes += message?.Bytes.Length ?? 0;
             writtenBytes += (long)targets.Count * (message?.Bytes.Length ?? 0);
-            if (readBytes >= LetterTurnBytes || room <= 0)
+            if (readBytes >= LetterTurnBytes || room <= 0 || pauseMs > 0)
                 break;
         }
 
-        _routeAtMs = monotonicMs + Node.Queues.Services.Producer.Owners.ChargeProduced(route.Payer, writtenBytes);
+        _routeAtMs = monotonicMs + Math.Max(pauseMs, Node.Queues.Services.Producer.Owners.ChargeProduced(route.Payer, writtenBytes));
         // The queue may have more messages to give up.
         wake();
     }

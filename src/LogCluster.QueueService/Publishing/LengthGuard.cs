@@ -27,7 +27,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, No
 
             var isAdmitted = Shorten(batch, room);
             if (!isAdmitted && options is { Overflow: Overflow.RejectAndDeadLetter, DeadLetterExchange: not null })
-                batch.ForEach(refused => DeadLetter(refused, new(queue, options, topology, node)));
+                await DeadLetterAsync(batch, new(queue, options, topology, node));
             return isAdmitted;
         }
 
@@ -52,10 +52,16 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, No
     }
 
     /// <summary>The nack waits for the dead letter, which holds the publisher back.</summary>
-    private void DeadLetter(Publication refused, OnwardRoute route)
+    private async ValueTask DeadLetterAsync(List<Publication> batch, OnwardRoute route)
     {
-        var letter = route.Compose(refused.Message, DeathReason.Overflow);
-        refused.BeginPart();
-        writers.Forward(letter, route.Find(letter).Targets, onDone: () => refused.EndPart(isTaken: false));
+        foreach (var refused in batch)
+        {
+            var letter = route.Compose(refused.Message, DeathReason.Overflow);
+            var (targets, _, pauseMs) = route.Find(letter);
+            refused.BeginPart();
+            writers.Forward(letter, targets, onDone: () => refused.EndPart(isTaken: false));
+            if (pauseMs > 0 && !node.IsStopped)
+                await node.PauseAsync(pauseMs);
+        }
     }
 }

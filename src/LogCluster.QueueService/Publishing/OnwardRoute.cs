@@ -1,5 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Routing;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Messages;
@@ -27,8 +28,19 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
             ? DelayedExchanges.AsDue(message)
             : DeadLetters.Compose(message, reason, queue.Name, options, node.Runtime.WallClockMs);
 
-    /// <summary>Finds the queues for a composed message, or else says which right the owner lacks.</summary>
-    public (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message)
+    /// <summary>Finds the queues for a composed message, or else says why it must wait: mostly for a right that the owner lacks.</summary>
+    /// <returns>Also for how many ms the caller must route nothing more, after costly routing.</returns>
+    public (List<AmqpQueue> Targets, string? Denial, long PauseMs) Find(AmqpMessage message)
+    {
+        var work = new RoutingWork(RoutingTable.StepsMax);
+        var (targets, denial) = Find(message, work);
+        return (targets, denial, node.RoutingDebts.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, work.ChargedSteps));
+    }
+
+    /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
+    public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
+
+    private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, RoutingWork work)
     {
         var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(message.ListKeys()));
         if (FindDenial(entries) is { } denial)
@@ -36,20 +48,18 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.FitIntoFrame)
             return (targets, null);
-        if (
-            entries is [AmqpExchange exchange]
-            && topology.Route(exchange, message.ListKeys(), message.Properties, targets) is { } closed
-            && targets is []
-        )
+        var closed = entries is [AmqpExchange exchange]
+            ? topology.Route(exchange, message.ListKeys(), message.Properties, targets, work)
+            : null;
+        if (work.IsExceeded)
+            return (targets, $"they are too costly to route with the bindings of {entries[0]}");
+        if (closed is not null && targets is [])
             return (targets, $"the maker of their way to {closed} may no longer use it");
         targets.AddRange(entries.OfType<AmqpQueue>());
         var circle = DeadLetters.QueuesOfCircle(message);
         targets.RemoveAll(target => circle.Contains(target.Name));
         return (targets, null);
     }
-
-    /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
-    public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
 
     private static Sender? SenderOf(string caller) =>
         caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Messaging.Exchanges;
 using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Routing;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -69,6 +70,9 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     public AmqpMetrics? Metrics { get; init; }
 
     public AmqpRules Rules { get; init; } = AmqpRules.Right;
+
+    /// <summary>By the user who publishes, or who owns the way of a dead letter.</summary>
+    internal RoutingDebts RoutingDebts { get; } = new(runtime.Time);
 
     public MetadataImage Image => replication.Image;
 

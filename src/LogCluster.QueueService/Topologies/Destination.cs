@@ -141,7 +141,13 @@ internal enum QueuePhase : sbyte
 /// <summary>A way from an exchange to a queue or to another exchange.</summary>
 internal sealed class AmqpBinding(BindingRecord record)
 {
+    public static IComparer<AmqpBinding> ByAge { get; } =
+        Comparer<AmqpBinding>.Create((left, right) => left.Serial.CompareTo(right.Serial));
+
     public BindingRecord Record => record;
+
+    /// <summary>Its place in the order in which the topology has got its bindings.</summary>
+    public long Serial { get; init; }
 
     public RouteOwner Owner { get; } = new(record.Owner);
 

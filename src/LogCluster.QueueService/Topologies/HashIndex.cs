@@ -1,6 +1,8 @@
+using System.Collections.Immutable;
 using System.Globalization;
 using System.Text;
 using LogCluster.Core;
+using LogCluster.Messaging.Routing;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;
@@ -10,15 +12,24 @@ namespace LogCluster.QueueService.Topologies;
 /// best draw wins (weighted rendezvous hashing, by Schindelhauer and Schomaker). So all nodes agree without any state, and a binding that
 /// comes or goes moves only its own messages.
 /// </summary>
-internal sealed class HashIndex(FieldTable arguments) : IBindingIndex
+internal sealed class HashIndex : IBindingIndex
 {
     public const string Type = "x-consistent-hash";
     private const string HeaderArgument = "hash-header";
     private const string PropertyArgument = "hash-property";
 
-    private readonly string? _header = arguments.Find(HeaderArgument)?.Text;
-    private readonly string? _property = arguments.Find(PropertyArgument)?.Text;
-    private readonly Dictionary<AmqpBinding, (uint Seed, int Weight)> _bindings = [];
+    private readonly string? _header;
+    private readonly string? _property;
+    private readonly ImmutableSortedDictionary<AmqpBinding, (uint Seed, int Weight)> _bindings;
+
+    public HashIndex(FieldTable arguments)
+    {
+        (_header, _property) = (arguments.Find(HeaderArgument)?.Text, arguments.Find(PropertyArgument)?.Text);
+        _bindings = ImmutableSortedDictionary.Create<AmqpBinding, (uint, int)>(AmqpBinding.ByAge);
+    }
+
+    private HashIndex(HashIndex former, ImmutableSortedDictionary<AmqpBinding, (uint Seed, int Weight)> bindings) =>
+        (_header, _property, _bindings) = (former._header, former._property, bindings);
 
     /// <summary>Why an exchange cannot have these arguments; null if it can.</summary>
     public static string? FaultOf(FieldTable arguments) =>
@@ -34,12 +45,15 @@ internal sealed class HashIndex(FieldTable arguments) : IBindingIndex
     public static int? WeightOf(string key) =>
         int.TryParse(key, NumberStyles.None, CultureInfo.InvariantCulture, out var weight) && weight > 0 ? weight : null;
 
-    public void Add(AmqpBinding binding) => _bindings.Add(binding, (HashOf($"{binding.Record.Target}"), WeightOf(binding.Record.Key) ?? 1));
+    public IBindingIndex With(AmqpBinding binding) =>
+        new HashIndex(this, _bindings.Add(binding, (HashOf($"{binding.Record.Target}"), WeightOf(binding.Record.Key) ?? 1)));
 
-    public void Remove(AmqpBinding binding) => _bindings.Remove(binding);
+    public IBindingIndex Without(AmqpBinding binding) => new HashIndex(this, _bindings.Remove(binding));
 
-    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work)
     {
+        if (!work.TryRead(properties.Bytes.Length) || !work.TrySpend(_bindings.Count))
+            return;
         var hash = _property switch
         {
             "correlation_id" => Crc32C.Compute(properties.EncodedCorrelationId),

@@ -3,17 +3,17 @@ using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>Finds the bindings of one exchange that match a message, without a look at the others. Not thread-safe.</summary>
+/// <summary>Finds the bindings of one exchange that match a message, without a look at the others. Immutable.</summary>
 internal interface IBindingIndex
 {
     /// <summary>An empty index; null if there is no such type of exchange.</summary>
     static IBindingIndex? For(string type, FieldTable arguments) =>
         RoutingTypeOf(type, arguments) switch
         {
-            "direct" => new KeyIndex(ignoresKeys: false),
-            "fanout" => new KeyIndex(ignoresKeys: true),
-            "topic" => new TopicBindings(),
-            "headers" => new HeaderBindings(),
+            "direct" => new KeyIndex(new(AmqpBinding.ByAge), ignoresKeys: false),
+            "fanout" => new KeyIndex(new(AmqpBinding.ByAge), ignoresKeys: true),
+            "topic" => new TopicBindings(new(AmqpBinding.ByAge)),
+            "headers" => new HeaderBindings(new(AmqpBinding.ByAge)),
             HashIndex.Type => new HashIndex(arguments),
             _ => null,
         };
@@ -22,61 +22,65 @@ internal interface IBindingIndex
     static string? RoutingTypeOf(string type, FieldTable arguments) =>
         type == DelayedExchanges.Type ? arguments.Find(DelayedExchanges.TypeArgument)?.Text : type;
 
-    void Add(AmqpBinding binding);
+    IBindingIndex With(AmqpBinding binding);
 
-    void Remove(AmqpBinding binding);
+    IBindingIndex Without(AmqpBinding binding);
 
-    /// <summary>Adds the matches, some perhaps twice.</summary>
+    /// <summary>Adds the matches, some perhaps twice, unless the work is exceeded.</summary>
     /// <param name="keys">The routing key, and those of the headers CC and BCC.</param>
-    void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches);
+    void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work);
 }
 
 /// <summary>For direct and fanout exchanges.</summary>
-internal sealed class KeyIndex(bool ignoresKeys) : IBindingIndex
+internal sealed class KeyIndex(ImmutableSetsByKey<string, AmqpBinding> byKey, bool ignoresKeys) : IBindingIndex
 {
-    private readonly SetsByKey<string, AmqpBinding> _byKey = new();
+    public IBindingIndex With(AmqpBinding binding) => new KeyIndex(byKey.With(KeyOf(binding), binding), ignoresKeys);
 
-    public void Add(AmqpBinding binding) => _byKey.Add(KeyOf(binding), binding);
+    public IBindingIndex Without(AmqpBinding binding) => new KeyIndex(byKey.Without(KeyOf(binding), binding), ignoresKeys);
 
-    public void Remove(AmqpBinding binding) => _byKey.Remove(KeyOf(binding), binding);
-
-    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches)
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work)
     {
         foreach (var key in ignoresKeys ? [""] : keys)
-            matches.AddRange(_byKey[key]);
+        {
+            if (work.TryRead(key.Length) && byKey[key] is var bindings && work.TrySpend(bindings.Count))
+                matches.AddRange(bindings);
+        }
     }
 
     private string KeyOf(AmqpBinding binding) => ignoresKeys ? "" : binding.Record.Key;
 }
 
 /// <summary>For topic exchanges.</summary>
-internal sealed class TopicBindings : IBindingIndex
+internal sealed class TopicBindings(PatternTree<AmqpBinding> tree) : IBindingIndex
 {
-    private readonly PatternTree<AmqpBinding> _tree = new();
+    public IBindingIndex With(AmqpBinding binding) => new TopicBindings(tree.With(binding.Record.Key, binding));
 
-    public void Add(AmqpBinding binding) => _tree.Add(binding.Record.Key, binding);
+    public IBindingIndex Without(AmqpBinding binding) => new TopicBindings(tree.Without(binding.Record.Key, binding));
 
-    public void Remove(AmqpBinding binding) => _tree.Remove(binding.Record.Key, binding);
-
-    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches) => _tree.Match(keys, matches);
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work) =>
+        tree.Match(keys, matches, work);
 }
 
 /// <summary>For headers exchanges. The arguments of a binding are its conditions.</summary>
-internal sealed class HeaderBindings : IBindingIndex
+internal sealed class HeaderBindings(HeaderIndex<AmqpBinding> index) : IBindingIndex
 {
     private const string MatchKey = "x-match";
 
-    private readonly HeaderIndex<AmqpBinding> _index = new();
-
     public static bool IsValid(FieldTable arguments) => ModeOf(arguments) is "all" or "any" or "all-with-x" or "any-with-x";
 
-    public void Add(AmqpBinding binding) =>
-        _index.Add(ConditionsOf(binding), needsAll: ModeOf(new(binding.Record.Arguments)) is "all" or "all-with-x", binding);
+    public IBindingIndex With(AmqpBinding binding) =>
+        new HeaderBindings(
+            index.With(ConditionsOf(binding), needsAll: ModeOf(new(binding.Record.Arguments)) is "all" or "all-with-x", binding)
+        );
 
-    public void Remove(AmqpBinding binding) => _index.Remove(ConditionsOf(binding), binding);
+    public IBindingIndex Without(AmqpBinding binding) => new HeaderBindings(index.Without(ConditionsOf(binding), binding));
 
-    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches) =>
-        _index.Match(properties.Headers.Fields.Select(header => (header.Name, (string?)header.Identity)), matches);
+    public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work)
+    {
+        const int StepsPerHeader = 10;
+        if (work.TryRead(properties.Bytes.Length) && work.TrySpend(StepsPerHeader * properties.Headers.Fields.Count()))
+            index.Match(properties.Headers.Fields.Select(header => (header.Name, (string?)header.Identity)), matches, work);
+    }
 
     private static string? ModeOf(FieldTable arguments) => arguments.Find(MatchKey) is { } mode ? mode.Text : "all";
 

@@ -2,10 +2,8 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Routing;
-using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 using LogCluster.StateMachines;
 
 namespace LogCluster.QueueService.Topologies;
@@ -15,7 +13,8 @@ namespace LogCluster.QueueService.Topologies;
 /// id of its object, and the value a kind and the object. Bindings name their ends by id, and one whose end is missing leads nowhere. So
 /// compaction may leave the records in any order, and one tombstone deletes an object with any number of bindings. Not thread-safe.
 /// </summary>
-internal sealed class Topology
+/// <param name="routes">It keeps a <see cref="RoutingTable"/>. The state of the leader needs none.</param>
+internal sealed class Topology(bool routes = false)
 {
     private readonly Dictionary<Uuid, Destination> _destinations = [];
     private readonly Dictionary<(string VirtualHost, string Name), AmqpExchange> _exchanges = [];
@@ -23,11 +22,15 @@ internal sealed class Topology
     private readonly Dictionary<Uuid, AmqpBinding> _bindings = [];
     private readonly Dictionary<(Uuid, Uuid, string, string), AmqpBinding> _byIdentity = [];
     private readonly Dictionary<Uuid, AmqpPolicy> _policies = [];
-
-    /// <summary>By exchange. The first message builds an index, so a copy that routes nothing has none.</summary>
-    private readonly Dictionary<Uuid, IBindingIndex> _indexes = [];
-
     private readonly Dictionary<Principal, long> _bytesByUser = [];
+
+    /// <summary>The table with the changes so far, also in the middle of a record.</summary>
+    private RoutingTable? _nextRoutes = routes ? RoutingTable.Empty : null;
+    private volatile RoutingTable _routes = RoutingTable.Empty;
+    private long _lastSerial;
+
+    /// <summary>The routes after the last record. Any thread may read them.</summary>
+    public RoutingTable Routes => _routes;
 
     public SetsByKey<Uuid, AmqpBinding> BindingsFrom { get; } = new();
 
@@ -102,77 +105,15 @@ internal sealed class Topology
                 Link(new AmqpPolicy(record));
                 break;
             case BindingRecord record:
-                Link(new AmqpBinding(record));
+                Link(new AmqpBinding(record) { Serial = ++_lastSerial });
                 break;
         }
 
+        // An exchange that was only replaced keeps its index.
+        if (former is not null && Find(id) is null)
+            _nextRoutes = _nextRoutes?.Without(former);
+        _routes = _nextRoutes ?? _routes;
         return former;
-    }
-
-    /// <summary>Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end.</summary>
-    /// <returns>A target whose way was closed because its maker has lost a right; null if there was none.</returns>
-    public Destination? Route(
-        AmqpExchange first,
-        List<string> keys,
-        MessageProperties properties,
-        Authorizer authorizer,
-        List<AmqpQueue> queues
-    )
-    {
-        HashSet<Destination> visited = [first];
-        List<AmqpExchange> exchanges = [first];
-        List<AmqpBinding> matches = [];
-        Destination? denied = null;
-        for (var i = 0; i < exchanges.Count; i++)
-        {
-            var exchange = exchanges[i];
-            if (exchange.DelayQueue is { } name && DelayedExchanges.DelayMsOf(properties) > 0)
-            {
-                if (FindQueue(exchange.VirtualHost, name) is { Phase: QueuePhase.Ready } delayQueue)
-                    queues.Add(delayQueue);
-                continue;
-            }
-
-            matches.Clear();
-            IndexOf(exchange).Match(keys, properties, matches);
-            var hasWay = false;
-            foreach (var binding in matches)
-                hasWay |= TryVisit(exchange, Find(binding.Record.Target), binding.Owner);
-            if (!hasWay && exchange.Alternate is { } alternate)
-                TryVisit(exchange, FindExchange(exchange.VirtualHost, alternate), exchange.Owner);
-        }
-
-        return denied;
-
-        bool TryVisit(AmqpExchange source, Destination? target, RouteOwner owner)
-        {
-            if (target is null or AmqpQueue { Phase: not QueuePhase.Ready })
-                return false;
-            if (!owner.MayRoute(authorizer, source, target))
-            {
-                denied = target;
-                return false;
-            }
-
-            if (!visited.Add(target))
-                return true;
-            if (target is AmqpQueue queue)
-                queues.Add(queue);
-            else
-                exchanges.Add((AmqpExchange)target);
-            return true;
-        }
-    }
-
-    private IBindingIndex IndexOf(AmqpExchange exchange)
-    {
-        if (_indexes.TryGetValue(exchange.Id, out var index))
-            return index;
-        index = IBindingIndex.For(exchange.Record.Type, exchange.Arguments)
-            ?? throw AmqpException.Precondition($"this node is too old for the type of {exchange}");
-        foreach (var binding in BindingsFrom[exchange.Id])
-            index.Add(binding);
-        return _indexes[exchange.Id] = index;
     }
 
     private void Link<T>(T destination, Dictionary<(string, string), T> byName)
@@ -181,7 +122,10 @@ internal sealed class Topology
         _destinations[destination.Id] = byName[(destination.VirtualHost, destination.Name)] = destination;
         Charge(destination.Declarer, destination.MemoryBytes);
         ChoosePolicy(destination);
+        UpdateRoutes(destination);
     }
+
+    private void UpdateRoutes(Destination destination) => _nextRoutes = _nextRoutes?.With(destination, BindingsFrom[destination.Id]);
 
     private void Charge(string owner, long bytes)
     {
@@ -203,7 +147,11 @@ internal sealed class Topology
     {
         _policies.Add(policy.Record.Id, policy);
         foreach (var destination in _destinations.Values.Where(policy.Claims))
+        {
             destination.Follow(policy);
+            UpdateRoutes(destination);
+        }
+
         Charge(policy.Record.Owner, policy.MemoryBytes);
         PolicyChanges++;
     }
@@ -214,6 +162,7 @@ internal sealed class Topology
         {
             destination.Follow(null);
             ChoosePolicy(destination);
+            UpdateRoutes(destination);
         }
 
         Charge(policy.Record.Owner, -policy.MemoryBytes);
@@ -227,7 +176,6 @@ internal sealed class Topology
             _queues.Remove(name);
         else
             _exchanges.Remove(name);
-        _indexes.Remove(destination.Id);
         Charge(destination.Declarer, -destination.MemoryBytes);
     }
 
@@ -236,7 +184,7 @@ internal sealed class Topology
         _bindings[binding.Record.Id] = _byIdentity[binding.Identity] = binding;
         BindingsFrom.Add(binding.Record.Source, binding);
         BindingsTo.Add(binding.Record.Target, binding);
-        _indexes.GetValueOrDefault(binding.Record.Source)?.Add(binding);
+        _nextRoutes = _nextRoutes?.With(binding);
         Charge(binding.Record.Owner, binding.MemoryBytes);
     }
 
@@ -245,7 +193,7 @@ internal sealed class Topology
         _byIdentity.Remove(binding.Identity);
         BindingsFrom.Remove(binding.Record.Source, binding);
         BindingsTo.Remove(binding.Record.Target, binding);
-        _indexes.GetValueOrDefault(binding.Record.Source)?.Remove(binding);
+        _nextRoutes = _nextRoutes?.Without(binding);
         Charge(binding.Record.Owner, -binding.MemoryBytes);
     }
 }

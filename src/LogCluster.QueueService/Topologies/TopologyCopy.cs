@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Messaging.Queues;
+using LogCluster.Messaging.Routing;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -27,7 +28,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     private readonly Lock _lock = new();
     private readonly OffsetMonitor _applied = new(node.Time, initialOffset: -1);
     private readonly MemoryCharge _memory = new(node.Budgets.AmqpObjects);
-    private Topology _state = new();
+    private volatile Topology _state = new();
     private long _seenOffset;
     private long _version;
     private (Topology?, long) _announcedPolicies;
@@ -142,14 +143,14 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
             return _state.FindBinding(like);
     }
 
-    /// <inheritdoc cref="Topology.Route"/>
-    public Destination? Route(AmqpExchange exchange, List<string> keys, MessageProperties properties, List<AmqpQueue> queues)
-    {
-        lock (_lock)
-            return _state.Find(exchange.Id) is AmqpExchange current
-                ? _state.Route(current, keys, properties, node.Authorizer, queues)
-                : null;
-    }
+    /// <inheritdoc cref="RoutingTable.Route"/>
+    public Destination? Route(
+        AmqpExchange exchange,
+        List<string> keys,
+        MessageProperties properties,
+        List<AmqpQueue> queues,
+        RoutingWork work
+    ) => _state.Routes.Route(exchange.Id, keys, properties, node.Authorizer, queues, work);
 
     /// <summary>Makes one attempt at a change. After a result, this copy has the change. After null, the caller may repeat it.</summary>
     public async Task<ChangeResult?> TryChangeAsync(IMessage change)
@@ -171,7 +172,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     /// <summary>Reads the log from its start. The former copy stays in use until the new one has caught up.</summary>
     private async Task FollowAsync()
     {
-        var state = new Topology();
+        var state = new Topology(routes: true);
         var topicId = Topic?.Id;
         var offset = 0L;
         for (var heardMs = node.MonotonicMs; !node.IsStopped && Topic?.Id == topicId && node.MonotonicMs - heardMs < AgeMsMax; )

@@ -105,6 +105,40 @@ public sealed class AmqpRoutingTests : IDisposable
         });
 
     [Fact]
+    public void Costly_routing_slows_only_its_sender_and_is_refused_beyond_a_limit() =>
+        _broker.RunAmqp(async channel =>
+        {
+            var other = await _broker.OpenAmqpAsync();
+            await channel.BindAsync(await channel.DeclareAsync("jobs", exclusive: true), "amq.topic", Words("#", 100));
+            var startedAt = _broker.ClientTime.GetTimestamp();
+            var costly = Task.WhenAll(Enumerable.Range(0, 20).Select(_ => channel.PublishAsync("amq.topic", "a", "", Copy(5_000))));
+            Assert.True(await other.PublishAsync("amq.topic", "a", ""));
+            Assert.False(costly.IsCompleted);
+            Assert.DoesNotContain(false, await costly);
+            Assert.InRange(_broker.ClientTime.GetElapsedTime(startedAt).TotalSeconds, 1.5, 5);
+            Assert.Equal(406, await other.PublishAsync("amq.topic", "a", "", Copy(20_000)).RefusalAsync());
+            Assert.Equal(21, await channel.CountAsync("jobs"));
+        });
+
+    [Fact]
+    public void A_dead_letter_that_is_too_costly_to_route_waits_for_other_bindings() =>
+        _broker.RunAmqp(async channel =>
+        {
+            await channel.BindAsync(await channel.DeclareAsync("dead"), "amq.topic", Words("#", 100));
+            await channel.BindAsync("dead", "amq.topic", "work");
+            await channel.ConsumeAsync("dead");
+            await channel.DeclareAsync("work", new() { ["x-dead-letter-exchange"] = "amq.topic", ["x-message-ttl"] = 1 });
+            await channel.PublishAsync("", "work", "kept", Copy(20_000));
+            Assert.Null(await channel.NextAsync(TimeSpan.FromSeconds(5)));
+            await channel.CallAsync("queue.unbind", "dead", "amq.topic", Words("#", 100));
+            Assert.Equal("kept", (await channel.NextAsync())["body"]);
+        });
+
+    private static string Words(string word, int count) => string.Join('.', Enumerable.Repeat(word, count));
+
+    private static Table Copy(int wordCount) => new() { ["headers"] = new Table { ["CC"] = new object[] { Words("a", wordCount) } } };
+
+    [Fact]
     public void Similar_names_share_no_messages_and_none_reaches_an_internal_topic() =>
         _broker.RunAmqp(async root =>
         {

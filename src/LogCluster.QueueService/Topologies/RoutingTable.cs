@@ -1,0 +1,139 @@
+using System.Collections.Immutable;
+using LogCluster.Core;
+using LogCluster.Messaging.Routing;
+using LogCluster.Node.Authorization;
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>All that routing needs of a <see cref="Topology"/>, at one moment. Immutable, so a message is routed without a lock.</summary>
+internal sealed record RoutingTable
+{
+    /// <summary>
+    /// The limit of the <see cref="RoutingWork"/> for a message. A fanout to all queues that a node can have stays below it.
+    /// </summary>
+    public const int StepsMax = 1_000_000;
+
+    /// <summary>A denial is decided and audited each time.</summary>
+    private const int DenialSteps = 100;
+
+    public static RoutingTable Empty { get; } = new();
+
+    private ImmutableDictionary<Uuid, Destination> ById { get; init; } = ImmutableDictionary<Uuid, Destination>.Empty;
+
+    /// <summary>The exchanges and the delay queues, which exchanges know by their names.</summary>
+    private ImmutableDictionary<(string VirtualHost, string Name, bool IsQueue), Destination> ByName { get; init; } =
+        ImmutableDictionary<(string, string, bool), Destination>.Empty;
+
+    private ImmutableDictionary<Uuid, Ways> WaysFrom { get; init; } = ImmutableDictionary<Uuid, Ways>.Empty;
+
+    /// <summary>Adds or replaces a queue or an exchange. Call it again when the policy of an exchange has changed.</summary>
+    /// <param name="bindings">Those that begin at it. They count only if it is new.</param>
+    public RoutingTable With(Destination destination, IEnumerable<AmqpBinding> bindings)
+    {
+        var table = this with
+        {
+            ById = ById.SetItem(destination.Id, destination),
+            ByName = destination is AmqpQueue { IsDelayQueue: false } ? ByName : ByName.SetItem(NameOf(destination), destination),
+        };
+        if (destination is not AmqpExchange exchange)
+            return table;
+        var index = WaysFrom.GetValueOrDefault(exchange.Id)?.Index
+            ?? bindings.Aggregate(IBindingIndex.For(exchange.Record.Type, exchange.Arguments), (some, binding) => some?.With(binding));
+        return table with { WaysFrom = WaysFrom.SetItem(exchange.Id, new(index, exchange.Alternate, exchange.Owner)) };
+    }
+
+    public RoutingTable Without(Destination destination) =>
+        this with
+        {
+            ById = ById.Remove(destination.Id),
+            ByName = ByName.Remove(NameOf(destination)),
+            WaysFrom = WaysFrom.Remove(destination.Id),
+        };
+
+    public RoutingTable With(AmqpBinding binding) => Change(binding.Record.Source, index => index.With(binding));
+
+    public RoutingTable Without(AmqpBinding binding) => Change(binding.Record.Source, index => index.Without(binding));
+
+    /// <summary>
+    /// Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end. If the work is exceeded,
+    /// the message reaches none.
+    /// </summary>
+    /// <returns>A target whose way was closed because its maker has lost a right; null if there was none.</returns>
+    public Destination? Route(
+        Uuid exchangeId,
+        List<string> keys,
+        MessageProperties properties,
+        Authorizer authorizer,
+        List<AmqpQueue> queues,
+        RoutingWork work
+    )
+    {
+        if (ById.GetValueOrDefault(exchangeId) is not AmqpExchange first)
+            return null;
+        HashSet<Destination> visited = [first];
+        List<AmqpExchange> exchanges = [first];
+        List<AmqpBinding> matches = [];
+        Destination? denied = null;
+        for (var i = 0; i < exchanges.Count && !work.IsExceeded; i++)
+        {
+            var exchange = exchanges[i];
+            if (exchange.DelayQueue is { } name && work.TryRead(properties.Bytes.Length) && DelayedExchanges.DelayMsOf(properties) > 0)
+            {
+                if (ByName.GetValueOrDefault((exchange.VirtualHost, name, true)) is AmqpQueue { Phase: QueuePhase.Ready } delayQueue)
+                    queues.Add(delayQueue);
+                continue;
+            }
+
+            var ways = WaysFrom[exchange.Id];
+            var index = ways.Index ?? throw AmqpException.Precondition($"this node is too old for the type of {exchange}");
+            matches.Clear();
+            index.Match(keys, properties, matches, work);
+            var hasWay = false;
+            foreach (var binding in matches)
+                hasWay |= TryVisit(exchange, ById.GetValueOrDefault(binding.Record.Target), binding.Owner);
+            if (!hasWay && ways.Alternate is { } alternate)
+                TryVisit(exchange, ByName.GetValueOrDefault((exchange.VirtualHost, alternate, false)), ways.Owner);
+        }
+
+        if (work.IsExceeded)
+            queues.Clear();
+        return denied;
+
+        bool TryVisit(AmqpExchange source, Destination? target, RouteOwner owner)
+        {
+            if (target is null or AmqpQueue { Phase: not QueuePhase.Ready } || work.IsExceeded)
+                return false;
+            if (!owner.MayRoute(authorizer, source, target))
+            {
+                denied = target;
+                work.TrySpend(DenialSteps);
+                return false;
+            }
+
+            if (!visited.Add(target))
+                return true;
+            if (target is AmqpQueue queue)
+                queues.Add(queue);
+            else
+                exchanges.Add((AmqpExchange)target);
+            return true;
+        }
+    }
+
+    private static (string, string, bool) NameOf(Destination destination) =>
+        (destination.VirtualHost, destination.Name, destination is AmqpQueue);
+
+    /// <summary>Compaction may leave a binding before its exchange, which then gets it when it is added.</summary>
+    private RoutingTable Change(Uuid exchange, Func<IBindingIndex, IBindingIndex> change) =>
+        WaysFrom.GetValueOrDefault(exchange) is { Index: { } index } ways
+            ? this with
+            {
+                WaysFrom = WaysFrom.SetItem(exchange, ways with { Index = change(index) }),
+            }
+            : this;
+
+    /// <summary>The ways out of an exchange. The alternate exchange and its owner are copied, because a policy changes them.</summary>
+    /// <param name="Index">Null for a type that this version does not know.</param>
+    private sealed record Ways(IBindingIndex? Index, string? Alternate, RouteOwner Owner);
+}
