@@ -40,6 +40,13 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     public bool AllowsAny(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
+    /// <summary>
+    /// The names on which the caller's rights can differ, with one for all others that begin with this prefix. The caller has a right below
+    /// the prefix exactly if it has it on one of those that begin with it.
+    /// </summary>
+    public static IEnumerable<string> SamplesFor(AclSet? acls, Caller caller, ResourceType type, string prefix) =>
+        SamplesOf(acls?.Of(caller, type)).Prepend(prefix + Unnamed);
+
     /// <summary>Whether the caller may do this to every resource of the type. It takes a look-up for each ACL.</summary>
     public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);

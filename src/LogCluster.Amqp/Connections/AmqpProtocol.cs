@@ -17,11 +17,13 @@ internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGa
     public bool PrecedesLogin(PooledBuffer frame) =>
         frame.Span is [not (byte)FrameType.Body, _, _, _, _, _, _, _] or [(byte)FrameType.Method, 0, 0, _, _, _, _, 0, 10, 0, 11, ..];
 
-    public IFrameSession Open(Connection connection) => new Receiver(connection, node, openGateway);
+    public IFrameSession Open(Connection connection) => new Receiver(connection, node, RequireGatewayAsync);
 
-    private sealed class Receiver(Connection connection, AmqpContext node, Func<Task<Gateway?>> openGateway) : IFrameSession
+    private async Task<Gateway> RequireGatewayAsync() => await openGateway() ?? throw new IOException("The node cannot serve AMQP now.");
+
+    private sealed class Receiver(Connection connection, AmqpContext node, Func<Task<Gateway>> openGateway) : IFrameSession
     {
-        private readonly Handshake _handshake = new(connection, node);
+        private readonly Handshake _handshake = new(connection, node, openGateway);
         private readonly ITimer _deadline = node.Time.CreateTimer(
             _ => connection.Dispose(),
             null,
@@ -64,7 +66,7 @@ internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGa
             if (await _handshake.ReadAsync(frame) is not { } terms)
                 return;
             _deadline.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-            _open = new(await openGateway() ?? throw new IOException("The node cannot serve AMQP now."), connection, terms);
+            _open = new(await openGateway(), connection, terms);
             await _open.PostOpenAsync();
         }
     }

@@ -3,6 +3,7 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
+using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Security.Sasl;
@@ -13,7 +14,8 @@ namespace LogCluster.Amqp.Connections;
 /// Takes a client from the protocol header to connection.open (section 2.2.4). Any other frame ends the connection with an
 /// <see cref="IOException"/>, so a stranger costs one frame of memory. It runs on the receiving loop.
 /// </summary>
-internal sealed class Handshake(Connection connection, AmqpContext node)
+/// <param name="openGateway">Called after the login. Throws if the node cannot serve AMQP now.</param>
+internal sealed class Handshake(Connection connection, AmqpContext node, Func<Task<Gateway>> openGateway)
 {
     public const string ClusterName = "LogCluster";
 
@@ -152,12 +154,26 @@ internal sealed class Handshake(Connection connection, AmqpContext node)
                 return null;
             default:
                 var name = ((ClientMethod.OpenConnection)method).VirtualHost;
+                await RequireRightsAsync(name);
                 return node.Config.AmqpVirtualHosts.Contains(name, StringComparer.Ordinal)
                     ? _terms with
                     {
                         VirtualHost = name,
                     }
                     : throw new AmqpException(ReplyCode.NotAllowed, $"vhost {name} not found in amqp.virtual.hosts") { Method = method.Id };
+        }
+    }
+
+    /// <summary>Comes before the look for the virtual host, so that a stranger does not learn which ones exist.</summary>
+    private async Task RequireRightsAsync(string virtualHost)
+    {
+        try
+        {
+            await new VirtualHostRights(await openGateway(), connection.Caller).RequireToOpenAsync(virtualHost, connection.Closing);
+        }
+        catch (AmqpException e)
+        {
+            throw new AmqpException(e.Code, e.Message) { Method = MethodId.ConnectionOpen };
         }
     }
 

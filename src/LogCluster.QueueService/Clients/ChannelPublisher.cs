@@ -171,6 +171,8 @@ internal sealed class ChannelPublisher
                 routed.Queues.Add(queue);
         }
 
+        if (routed.Replies is not null)
+            _session.RequireVirtualHost();
         return routed;
     }
 

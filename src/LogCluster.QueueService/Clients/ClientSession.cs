@@ -21,6 +21,7 @@ internal class ClientSession
 #pragma warning restore MA0053
 {
     private readonly MemoryCharge _objects;
+    private readonly VirtualHostRights _hostRights;
     private RequestUsage? _usage;
 
     /// <param name="user">The name that the property user-id of its messages must have.</param>
@@ -34,6 +35,7 @@ internal class ClientSession
         Alarm = new(Node.Time, Strand.Wake);
         Waits = new(Node, Alarm);
         Rights = new(Node, connection.Caller);
+        _hostRights = new(gateway, connection.Caller);
         Inflow = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
     }
@@ -117,6 +119,9 @@ internal class ClientSession
     /// <summary>Repeats a change of the topology until it has a result.</summary>
     public Task<ChangeResult> ChangeAsync(IMessage change) =>
         Waits.RetryAsync(() => Topology.TryChangeAsync(change), "the leader of __amqp_topology");
+
+    /// <summary>For work that no name guards, such as a direct reply. Throws if the client has no right left in its virtual host.</summary>
+    public void RequireVirtualHost() => _hostRights.Require(VirtualHost);
 
     /// <summary>The topic whose ACLs count for a queue or an exchange that does not exist yet.</summary>
     public Resource ResourceOf(string name, bool mustHash = false) =>

@@ -41,6 +41,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     public static async Task UseAsync(Gateway gateway, Caller caller, string virtualHost, string user, Func<DirectSession, Task> work)
     {
         var node = gateway.Node;
+        new VirtualHostRights(gateway, caller).Require(virtualHost);
         using var link = new InnerConnection(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
         var session = new DirectSession(gateway, link.Connection, virtualHost, user);
         var running = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -22,6 +22,7 @@ internal sealed class QueueOperations(ClientSession session)
         var name = Declarations.Strip(request.Name);
         if (name.StartsWith(ReplyConsumer.PseudoQueue, StringComparison.Ordinal))
         {
+            session.RequireVirtualHost();
             var exists = ReplyConsumer.TryParse(name) is { } address
                 ? await ReplyConsumer.SendAsync(address, default, session)
                 : name == ReplyConsumer.PseudoQueue;

@@ -60,7 +60,8 @@ internal static class ResourceNames
                 && !virtualHosts.Any(other => other != DefaultVirtualHost && BelongsTo(other, topic, []))
             : topic.StartsWith(PrefixOf(virtualHost), StringComparison.Ordinal);
 
-    private static string PrefixOf(string virtualHost) =>
+    /// <summary>Empty for the default virtual host.</summary>
+    public static string PrefixOf(string virtualHost) =>
         virtualHost == DefaultVirtualHost ? ""
         : virtualHost.Length is > 0 and <= PrefixLengthMax && virtualHost.All(IsOfPrefix) ? $"{virtualHost}."
         : $"{Hashed(virtualHost, PrefixLengthMax, IsOfPrefix)}.";
