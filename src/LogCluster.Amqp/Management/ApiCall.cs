@@ -31,11 +31,16 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     public SessionRights Rights { get; } = new(gateway.Node, request.Caller);
 
-    public JsonInput Body { get; } = JsonInput.Parse(request.Body);
+    public VirtualHostRights HostRights { get; } = new(gateway, request.Caller);
+
+    /// <summary>Empty before <see cref="ReadBodyAsync"/>.</summary>
+    public JsonInput Body { get; private set; }
 
     public string[] Path { get; } = [.. request.Path.Select(JsonInput.Short)];
 
     public static string NameOf(NodeId node) => $"logcluster@{node}";
+
+    public async Task ReadBodyAsync() => Body = JsonInput.Parse(await request.ReadBodyAsync());
 
     public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
 
@@ -56,21 +61,10 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
         : [.. Visible<Destination>(host: null).Select(entry => entry.VirtualHost).Distinct(StringComparer.Ordinal)];
 
     public List<T> All<T>(string? host)
-        where T : Destination
-    {
-        var hosts = Scope(host);
-        return
-        [
-            .. Topology
-                .Destinations.OfType<T>()
-                .Where(entry => hosts.Contains(entry.VirtualHost))
-                .OrderBy(entry => entry.VirtualHost, StringComparer.Ordinal)
-                .ThenBy(entry => entry.Name, StringComparer.Ordinal),
-        ];
-    }
+        where T : Destination => Sorted<T>(Scope(host), _ => true);
 
     public List<T> Visible<T>(string? host)
-        where T : Destination => All<T>(host).FindAll(Sees);
+        where T : Destination => Scope(host) is var hosts && HostRights.HasAny ? Sorted<T>(hosts, Sees) : [];
 
     /// <summary>Null also if the caller may not see it.</summary>
     public Destination? Find(string host, string name, bool isQueue) =>
@@ -101,4 +95,14 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
                 throw new IOException("The node has waited too long for other nodes.");
         }
     }
+
+    private List<T> Sorted<T>(HashSet<string> hosts, Func<T, bool> isWanted)
+        where T : Destination =>
+        [
+            .. Topology
+                .Destinations.OfType<T>()
+                .Where(entry => hosts.Contains(entry.VirtualHost) && isWanted(entry))
+                .OrderBy(entry => entry.VirtualHost, StringComparer.Ordinal)
+                .ThenBy(entry => entry.Name, StringComparer.Ordinal),
+        ];
 }

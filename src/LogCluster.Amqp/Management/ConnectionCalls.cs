@@ -36,8 +36,13 @@ internal sealed class ConnectionCalls(ApiCall call)
 
     public async Task<List<SurveyResult.ConnectionFacts>> VisibleAsync(string? host)
     {
-        var all = await call.Survey.ConnectionsAsync(host is null ? null : call.Existing(host));
-        return call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? all : all.FindAll(IsOwn);
+        var existing = host is null ? null : call.Existing(host);
+        var seesAll = call.Rights.Allows(AclOperation.Describe, Resource.Cluster);
+        // The survey interrupts every connection of the cluster, and a caller without rights can open none.
+        if (!seesAll && !call.HostRights.HasAny)
+            return [];
+        var all = await call.Survey.ConnectionsAsync(existing);
+        return seesAll ? all : all.FindAll(IsOwn);
     }
 
     public async Task<ManagementResponse> ReadAsync(string name) => call.One(await FindAsync(name) is { } found ? RowOf(found) : null);

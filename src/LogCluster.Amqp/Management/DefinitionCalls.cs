@@ -12,6 +12,9 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     /// <summary>So many sessions declare side by side, and share the writes of the topology.</summary>
     private const int Lanes = 16;
 
+    /// <summary>Each refusal costs far more than the few bytes of its entry.</summary>
+    private const int RefusalsMax = 10_000;
+
     private static readonly string[] CheckedSections = ["vhosts", "parameters", "policies", "exchanges", "queues"];
 
     /// <summary>An export is complete or refused, because it serves as a backup.</summary>
@@ -58,12 +61,18 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     }
 
     /// <summary>Our own call: lists the entries that no import would take, by section and index.</summary>
-    public ManagementResponse Check() => call.Many(Refusals(), refusal => new()
+    public ManagementResponse Check()
+    {
+        var refusals = Refusals().Take(RefusalsMax + 1).ToList();
+        if (refusals.Count > RefusalsMax)
+            throw AmqpException.Precondition($"more than {RefusalsMax} entries cannot be imported; the first because {refusals[0].Reason}");
+        return call.Many(refusals, refusal => new()
             {
                 ["section"] = refusal.Section,
                 ["index"] = refusal.Index,
                 ["reason"] = refusal.Reason,
             });
+    }
 
     /// <summary>Changes nothing if the file needs a feature that is missing. After any other failure it may be repeated.</summary>
     public async Task<ManagementResponse> ImportAsync()
@@ -109,12 +118,17 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         }
     }
 
-    private IEnumerable<(string Section, int Index, string Reason)> Refusals() =>
-        from section in CheckedSections
-        from entry in call.Body.Items(section).Index()
-        let reason = RefusalOf(section, entry.Item)
-        where reason is not null
-        select (section, entry.Index, reason);
+    private IEnumerable<(string Section, int Index, string Reason)> Refusals()
+    {
+        // The check of a policy compiles its pattern.
+        if (call.Body.Items("policies") is [_, ..])
+            new PolicyCalls(call).RequireChange();
+        return from section in CheckedSections
+            from entry in call.Body.Items(section).Index()
+            let reason = RefusalOf(section, entry.Item)
+            where reason is not null
+            select (section, entry.Index, reason);
+    }
 
     private string? RefusalOf(string section, JsonInput entry)
     {

@@ -12,13 +12,22 @@ namespace LogCluster.Amqp.Management;
 /// </summary>
 internal readonly struct JsonInput(JsonElement element)
 {
+    /// <summary>A token costs twelve bytes and more, however short it is. Real definitions of the largest size have fewer.</summary>
+    private const int TokensMax = 3_000_000;
+
     public static JsonInput Parse(ReadOnlyMemory<byte> body)
     {
         try
         {
-            // The parser checks the text of a string only when that is read.
+            var tokenCount = 0;
             for (var reader = new Utf8JsonReader(body.Span); !body.IsEmpty && reader.Read(); )
+            {
+                if (++tokenCount > TokensMax)
+                    throw AmqpException.Precondition($"the body may have at most {TokensMax} names, values and brackets");
+                // The parser checks the text of a string only when that is read.
                 _ = reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName ? reader.GetString() : null;
+            }
+
             return body.IsEmpty ? default : ObjectOf(JsonElement.Parse(body.Span), "the body");
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)

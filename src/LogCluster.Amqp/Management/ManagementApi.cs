@@ -19,9 +19,11 @@ internal static class ManagementApi
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);
             await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
-            return call.Path is (["users" or "permissions", ..] and not [.., "topic-permissions"]) or ["vhosts", _, "permissions"]
-                ? throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls")
-                : await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
+            if (call.Path is (["users" or "permissions", ..] and not [.., "topic-permissions"]) or ["vhosts", _, "permissions"])
+                throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls");
+            if (request.Method is "PUT" or "POST" && AdmitsBody(call))
+                await call.ReadBodyAsync();
+            return await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
         }
         catch (AmqpException e)
         {
@@ -30,6 +32,29 @@ internal static class ManagementApi
         catch (Exception e) when (e.IsControllerFault())
         {
             return ManagementResponse.Of(new AmqpException(ReplyCode.InternalError, e.Message));
+        }
+    }
+
+    /// <summary>
+    /// Checks the rights that the path alone demands, before the body costs anything. False for a call that is not served, and so needs
+    /// none.
+    /// </summary>
+    private static bool AdmitsBody(ApiCall call)
+    {
+        switch (call.Path)
+        {
+            case ["policies", ..]:
+                new PolicyCalls(call).RequireChange();
+                return true;
+            case ["vhosts" or "exchanges" or "queues" or "bindings" or "definitions", var host, ..]:
+                call.HostRights.Require(host);
+                return true;
+            case ["definitions" or "all-configuration" or "definitions-check"]:
+                return call.HostRights.HasAny
+                    ? true
+                    : throw new AmqpException(ReplyCode.AccessRefused, "an import needs a right in some virtual host");
+            default:
+                return false;
         }
     }
 

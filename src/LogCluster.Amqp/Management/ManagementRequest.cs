@@ -10,8 +10,13 @@ namespace LogCluster.Amqp.Management;
 
 /// <summary>A call of RabbitMQ's management API, apart from the protocol that has carried it.</summary>
 /// <param name="Target">The path below <c>/api/</c> with its query, still escaped, because names have slashes.</param>
-public sealed record ManagementRequest(Caller Caller, string Method, string Target, ReadOnlyMemory<byte> Body = default)
+public sealed record ManagementRequest(Caller Caller, string Method, string Target)
 {
+    /// <summary>
+    /// Receives the body. It is called at most once, and only when the caller has the rights that can be checked without it.
+    /// </summary>
+    public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
+
     /// <summary>The AMQP listeners of this node.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Listeners { get; init; } = [];
 

@@ -29,6 +29,8 @@ internal sealed class PolicyCalls(ApiCall call)
     public ManagementResponse Read(string host, string name) =>
         call.One(Visible(host).Where(policy => policy.Name == name).Select(RowOf).FirstOrDefault());
 
+    public void RequireChange() => call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+
     public PolicyRecord Checked(string host, string name, JsonInput json)
     {
         var policy = new PolicyRecord
@@ -70,7 +72,7 @@ internal sealed class PolicyCalls(ApiCall call)
 
     private PolicyRecord? FindForChange(string host, string name)
     {
-        call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+        RequireChange();
         return All(host).Find(policy => policy.Name == name);
     }
 

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker;
 using LogCluster.Core;
@@ -34,7 +35,13 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     private static readonly HttpLimits Limits = new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 24 << 20);
     private static readonly string GuestLogin = $"Basic {Convert.ToBase64String("guest:guest"u8)}";
 
+    /// <summary>A caller that sends slowly keeps its turn for no longer.</summary>
+    private static readonly TimeSpan BodyTimeMax = TimeSpan.FromMinutes(1);
+
     private readonly AsyncLock _largeBodies = new();
+
+    /// <summary>Each user has only one call in the line for <see cref="_largeBodies"/>.</summary>
+    private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodiesOfUsers = new();
 
     /// <summary>Null without the API. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
@@ -119,14 +126,34 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
     private async Task<ManagementResponse> ForwardAsync(ManagementRequest request, HttpContext context)
     {
-        var reader = context.Request.BodyReader;
-        var start = (await reader.ReadAtLeastAsync(SmallBodyBytes, context.RequestAborted)).Buffer;
-        var isSmall = start.Length < SmallBodyBytes;
-        reader.AdvanceTo(start.Start);
-        using IDisposable? turn = isSmall ? null : await _largeBodies.AcquireAsync();
-        using var body = new MemoryStream();
-        await reader.CopyToAsync(body, context.RequestAborted);
-        return await node.ManageAmqpAsync(request with { Body = body.GetBuffer().AsMemory(0, (int)body.Length) });
+        List<AsyncLock.Releaser> turns = [];
+        try
+        {
+            return await node.ManageAmqpAsync(request with { ReadBodyAsync = ReadBodyAsync });
+        }
+        finally
+        {
+            turns.ForEach(turn => turn.Dispose());
+        }
+
+        async Task<ReadOnlyMemory<byte>> ReadBodyAsync()
+        {
+            var reader = context.Request.BodyReader;
+            var start = (await reader.ReadAtLeastAsync(SmallBodyBytes, context.RequestAborted)).Buffer;
+            var isSmall = start.Length < SmallBodyBytes;
+            reader.AdvanceTo(start.Start);
+            if (!isSmall)
+            {
+                turns.Add(await _largeBodiesOfUsers.GetOrAdd(request.Caller.Principal, _ => new()).AcquireAsync());
+                turns.Add(await _largeBodies.AcquireAsync());
+            }
+
+            using var patience = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            patience.CancelAfter(BodyTimeMax);
+            using var body = new MemoryStream();
+            await reader.CopyToAsync(body, patience.Token);
+            return body.GetBuffer().AsMemory(0, (int)body.Length);
+        }
     }
 
     private static async Task WriteAsync(HttpContext context, ManagementResponse result)

@@ -1,3 +1,5 @@
+using System.Text;
+using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core.Security;
 using LogCluster.Simulation.Amqp;
@@ -77,8 +79,34 @@ public sealed class VirtualHostRightsTests : IDisposable
             Assert.Equal(403, await shop.PublishAsync("", address, "forged").RefusalAsync());
         });
 
-    private int Manage(string user, string method, string target) =>
-        _node
-            .Broker.Machine.Run(() => _node.Broker.Node.ManageAmqpAsync(new(new(Principal.User(user), "10.0.0.1"), method, target)))
-            .Status;
+    [Theory]
+    [InlineData("POST", "definitions", 401)]
+    [InlineData("POST", "all-configuration", 401)]
+    [InlineData("POST", "definitions-check", 401)]
+    [InlineData("POST", "definitions/bank", 401)]
+    [InlineData("POST", "exchanges/bank/amq.default/publish", 401)]
+    [InlineData("PUT", "queues/bank/jobs", 401)]
+    [InlineData("PUT", "policies/bank/brief", 401)]
+    [InlineData("PUT", "vhosts/bank", 401)]
+    [InlineData("POST", "unknown", 405)]
+    [InlineData("GET", "overview", 200)]
+    public void The_body_of_a_user_without_rights_is_not_read(string method, string target, int status) =>
+        Assert.Equal(status, Manage("shop", method, target, () => throw new InvalidOperationException("The body was read.")));
+
+    [Theory]
+    [InlineData("definitions", 2_000_000)]
+    [InlineData("definitions-check", 10_001)]
+    public void A_body_of_very_many_empty_entries_is_refused(string target, int count) =>
+        Assert.Equal(400, Manage("admin", "POST", target, () => $"{{\"queues\":[{string.Join(',', Enumerable.Repeat("{}", count))}]}}"));
+
+    private int Manage(string user, string method, string target, Func<string>? readBody = null)
+    {
+        var request = new ManagementRequest(new(Principal.User(user), "10.0.0.1"), method, target)
+        {
+            ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(Encoding.UTF8.GetBytes(readBody?.Invoke() ?? "")),
+        };
+        var status = 0;
+        _node.Broker.Run(() => _node.Broker.Machine.Run(async () => status = (await _node.Broker.Node.ManageAmqpAsync(request)).Status));
+        return status;
+    }
 }
