@@ -19,8 +19,11 @@ public sealed class OpenIdGrant
 
     public string IdToken => _tokens.Id.EncodedToken;
 
+    /// <summary>The user's id at the provider, which no other user can take.</summary>
+    public string Subject => _tokens.Claim("sub")!;
+
     /// <summary>A name to show. Users can often choose it, so no right may depend on it.</summary>
-    public string DisplayName => _tokens.Claim("preferred_username") ?? _tokens.Claim("email") ?? _tokens.Claim("sub")!;
+    public string DisplayName => _tokens.Claim("preferred_username") ?? _tokens.Claim("email") ?? Subject;
 
     /// <summary>Renews the token when half of its remaining time has passed. Returns false if it has expired nevertheless.</summary>
     public async Task<bool> KeepAliveAsync()
@@ -45,7 +48,7 @@ public sealed class OpenIdGrant
         try
         {
             var renewed = await _client.RefreshAsync(refreshToken);
-            if (renewed.Claim("sub") == _tokens.Claim("sub"))
+            if (renewed.Claim("sub") == Subject)
                 _tokens = renewed with { RefreshToken = renewed.RefreshToken ?? refreshToken };
         }
         catch (LoginException)

@@ -100,7 +100,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
     {
         if (_isAnonymous)
         {
-            Audit(Principal.User(grant.DisplayName), host);
+            Audit(Principal.User(grant.Subject), host);
             return (grant.DisplayName, AccessTo(_listeners[0], login: null));
         }
 

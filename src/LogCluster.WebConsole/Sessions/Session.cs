@@ -31,6 +31,11 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     /// <summary>The login at a provider, with which the session ends; null for other logins.</summary>
     public OpenIdGrant? Grant { get; init; }
 
+    /// <summary>
+    /// Equal for the sessions of one person. Others may take the name that a user has at a provider, but not the subject.
+    /// </summary>
+    public (bool IsOfProvider, string Id) Identity => (Grant is not null, Grant?.Subject ?? user);
+
     public TimeSpan Age => access.Time.GetElapsedTime(_createdAt);
 
     public TimeSpan Idle => Age - _usedAt;

@@ -76,7 +76,7 @@ internal sealed class SessionTable : IDisposable
         LogOut(context);
         foreach (
             var (surplus, _) in _sessions
-                .Where(other => other.Value.User == session.User)
+                .Where(other => other.Value.Identity == session.Identity)
                 .OrderBy(other => other.Value.Idle)
                 .Skip(SessionsPerUserMax - 1)
         )

@@ -135,6 +135,32 @@ public sealed class OpenIdTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Taking_the_name_of_another_user_ends_none_of_their_sessions()
+    {
+        await using var node = await StartNodeAsync($"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()}");
+        await UntilLoggedAsync(node, "The console listens");
+        using var first = await EnterAsync();
+        Provider.Overrides = """{"sub":"mallory"}""";
+        for (var i = 0; i < 17; i++)
+            (await EnterAsync()).Dispose();
+        using var topics = await first.GetAsync("topics");
+        Assert.True(topics.IsSuccessStatusCode);
+        await UntilLoggedAsync(node, "User:mallory at 127.0.0.1 logged in");
+
+        async Task<HttpClient> EnterAsync()
+        {
+            var browser = new HttpClient { BaseAddress = new($"http://127.0.0.1:{_port}/api/") };
+            browser.DefaultRequestHeaders.Add("X-Requested-With", "test");
+            using var begun = await browser.PostAsync("session/openid", content: null);
+            var page = JsonElement.Parse(await begun.Content.ReadAsStringAsync());
+            var (code, state) = Provider.Approve(page.GetProperty("address").GetString()!);
+            using var completed = await browser.PutAsJsonAsync("session/openid", new { code, state });
+            Assert.True(completed.IsSuccessStatusCode);
+            return browser;
+        }
+    }
+
+    [Fact]
     public async Task Without_a_listener_for_tokens_the_console_does_not_lend_the_open_listener_of_the_nodes()
     {
         await using var node = await StartNodeAsync("sasl.enabled.mechanisms=SCRAM-SHA-512");
