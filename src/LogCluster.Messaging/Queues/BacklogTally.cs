@@ -14,9 +14,12 @@ internal sealed class BacklogTally(Func<long, bool> isWaiting) : IBacklogSurvey
 
     public long EndOffset { get; private set; }
 
+    public long LargestBodyBytes { get; private set; }
+
     public void Add(long offset, in MessageFacts facts)
     {
         EndOffset = offset + 1;
+        LargestBodyBytes = Math.Max(LargestBodyBytes, facts.BodyBytes);
         if (isWaiting(offset))
             Sum = (Sum.Count + 1, Sum.Bytes + facts.BodyBytes);
     }

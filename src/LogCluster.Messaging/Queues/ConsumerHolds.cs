@@ -27,6 +27,12 @@ public sealed class ConsumerHolds
     public bool IsWaiting { get; set; }
 
     /// <summary>
+    /// Consumers have room for so many waiting records, but are too busy to take them yet. Those do not count against the length of the
+    /// queue. Its driver sets this.
+    /// </summary>
+    public long ReservedCount { get; set; }
+
+    /// <summary>
     /// Until then, on the monotonic clock, consumers may claim the records of a former leader. Such a record is neither given up nor given
     /// to another holder before.
     /// </summary>

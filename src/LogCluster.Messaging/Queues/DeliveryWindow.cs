@@ -61,6 +61,7 @@ public sealed class DeliveryWindow
     private long _wallClockMs;
     private (long Start, long End) _log;
     private int _unreportedAcceptedCount;
+    private long _largestBodyBytes;
 
     /// <summary>Continues the state that a former leader has stored.</summary>
     /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
@@ -168,11 +169,22 @@ public sealed class DeliveryWindow
 
     internal long MonotonicMs { get; private set; }
 
-    /// <summary>The room that the records counted so far leave.</summary>
-    private (long Count, long Bytes) KnownRoom =>
-        Settings.Length is { } limit
-            ? (limit.CountMax - _available.Count - Tally.Sum.Count, limit.BytesMax - _available.BodyBytes - Tally.Sum.Bytes)
-            : (long.MaxValue, long.MaxValue);
+    /// <summary>
+    /// The room that the records counted so far leave. The sizes of the reserved ones are not known, so each counts as the largest so far.
+    /// </summary>
+    private (long Count, long Bytes) KnownRoom
+    {
+        get
+        {
+            if (Settings.Length is not { } limit)
+                return (long.MaxValue, long.MaxValue);
+            var reservedBytes = Consumers.ReservedCount * Math.Max(_largestBodyBytes, Tally.LargestBodyBytes);
+            return (
+                limit.CountMax - Math.Max(0, _available.Count + Tally.Sum.Count - Consumers.ReservedCount),
+                limit.BytesMax - Math.Max(0, _available.BodyBytes + Tally.Sum.Bytes - reservedBytes)
+            );
+        }
+    }
 
     private BacklogTally Tally
     {
@@ -245,6 +257,7 @@ public sealed class DeliveryWindow
         record.DeliveryCount = Math.Max(record.DeliveryCount, storedCount);
         _byOffset.Add(record.Offset, _open.AddLast(record));
         ContentBytes += record.Facts.SizeBytes;
+        _largestBodyBytes = Math.Max(_largestBodyBytes, record.Facts.BodyBytes);
         if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
             _keys.Append(record);
         if (record.State != RecordState.Blocked)

@@ -92,13 +92,14 @@ internal sealed class Attachment : ILinkReceiver
             );
     }
 
-    public void Grant(int consumer, (long Count, long Bytes) limit) =>
+    public void Grant(int consumer, (long Count, long Bytes) limit, long reservedMax) =>
         Next.Credits.Add(
             new()
             {
                 Consumer = consumer,
                 CountMax = limit.Count,
                 BytesMax = limit.Bytes,
+                ReservedMax = reservedMax,
             }
         );
 

@@ -22,6 +22,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     /// <summary>The room of a consumer without a prefetch. Its bytes limit it.</summary>
     private const int UnlimitedRoom = 1 << 16;
 
+    /// <summary>A length limit spares so many messages for a busy consumer without a prefetch. RabbitMQ sends as many ahead.</summary>
+    private const int UnlimitedReserve = 200;
+
     private const int EarlyMsMax = 500;
 
     /// <summary>A leader has the room to itself for so long, because its queue may be empty by now.</summary>
@@ -372,9 +375,8 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             1,
             CreditBytesMax
         );
-        if (session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs)
-            return;
-        var favoured = NextOffer();
+        var isBusy = session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs;
+        var favoured = isBusy ? null : NextOffer();
         foreach (var consumer in _needCredit.Where(consumer => _byTag.GetValueOrDefault(consumer.Tag) == consumer))
         {
             var room = RoomOf(consumer);
@@ -385,14 +387,15 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
                 var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
                 var count = feed.Forwarded.Count + room;
                 // A delivery alone changes no count, and causes no update while enough bytes are left.
-                if (count == feed.Granted.Count && (room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
+                if (count == feed.Granted.Count && (isBusy || room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
                     continue;
-                feed.Granted = (count, feed.Forwarded.Bytes + share);
-                feed.Attachment.Grant(consumer.Id, feed.Granted);
+                // The leader must know the room of a busy consumer too, because a length limit spares those messages.
+                feed.Granted = (count, isBusy ? feed.Granted.Bytes : feed.Forwarded.Bytes + share);
+                feed.Attachment.Grant(consumer.Id, feed.Granted, room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count);
             }
         }
 
-        if (favoured is null)
+        if (favoured is null && !isBusy)
             _needCredit.Clear();
     }
 

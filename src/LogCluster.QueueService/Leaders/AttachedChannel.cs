@@ -40,6 +40,9 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
 
     public (long Count, long Bytes) Sent { get; set; }
 
+    /// <summary>The count up to which its prefetch has room, also while it takes no more bytes.</summary>
+    public long ReservedMax { get; set; }
+
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 
     /// <summary>Its place among those that take turns.</summary>

@@ -67,6 +67,19 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         return ((int)Math.Min(sum.Count, countMax), Math.Min(sum.Bytes, bytesMax));
     }
 
+    /// <summary>The number of messages that the prefetches have room for, up to this limit.</summary>
+    public long CountReserved(long countMax)
+    {
+        var count = 0L;
+        for (var i = 0; i < _byAge.Count && count < countMax; i++)
+        {
+            if (!hasSingleActive || _byAge[i] == _active)
+                count += Math.Max(0, _byAge[i].ReservedMax - _byAge[i].Sent.Count);
+        }
+
+        return Math.Min(count, countMax);
+    }
+
     /// <summary>Corrects a charge, because a message had another size than was expected, or could not be sent.</summary>
     public void Correct(QueueConsumer consumer, int count, long bytes)
     {

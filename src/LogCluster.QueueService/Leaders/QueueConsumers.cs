@@ -84,6 +84,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             if (!channel.Consumers.TryGetValue(credit.Consumer, out var consumer))
                 continue;
             consumer.Limit = (credit.CountMax, credit.BytesMax);
+            consumer.ReservedMax = credit.ReservedMax;
             if (consumer.HasCredit)
                 _turns.Line(consumer);
         }
@@ -101,6 +102,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         ReadAndReport();
         return hasMore || hasChosen;
     }
+
+    /// <summary>Tells the window how many waiting messages its consumers have room for. Call it before a look at its length.</summary>
+    public void Reserve(DeliveryWindow window) =>
+        window.Consumers.ReservedCount = window.Settings is { Length: not null, IsHeld: false }
+            ? _turns.CountReserved(window.ReadyCount)
+            : 0;
 
     /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
     public GetOutcome TryGet(QueueUpdate request)
@@ -208,6 +215,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         {
             if (channel.Consumers.TryGetValue(listed.Id, out var consumer))
             {
+                // Its room stays until its next credit says otherwise, or a length limit would strike in between.
+                consumer.ReservedMax -= consumer.Sent.Count;
                 consumer.Limit = consumer.Sent = default;
                 continue;
             }

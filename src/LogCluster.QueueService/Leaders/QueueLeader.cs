@@ -336,6 +336,7 @@ internal sealed class QueueLeader
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
         // A message that a consumer has credit for takes no room.
+        _consumers.Reserve(window);
         var hasDropped = !_consumers.WaitsForMark && window.DropSurplus();
         return hasMore || hasDropped;
     }
@@ -378,7 +379,11 @@ internal sealed class QueueLeader
                     await Task.Yield();
                 return outcome == GetOutcome.Answered;
             default:
-                var room = _store.Drive(window => window.Room);
+                var room = _store.Drive(window =>
+                {
+                    _consumers.Reserve(window);
+                    return window.Room;
+                });
                 _links.Respond(request, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
                 return true;
         }

@@ -145,6 +145,25 @@ public sealed class AmqpRightsTests : IDisposable
             }
         );
 
+    [Theory]
+    [InlineData("x-max-length", 5, 100, 60)]
+    [InlineData("x-max-length", 5, 0, 60)]
+    [InlineData("x-max-length", 5, 30, 35)]
+    [InlineData("x-max-length-bytes", 5_000, 100, 60)]
+    [InlineData("x-max-length-bytes", 5_000, 30, 35)]
+    public void A_length_limit_spares_what_a_slowed_consumer_has_room_for(string limit, int value, int prefetch, int keptCount) =>
+        Run(
+            async (shop, admin) =>
+            {
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "consumer_byte_rate", 1_000), 1));
+                await shop.ConsumeAsync(await admin.DeclareAsync("short", new() { [limit] = value }), prefetch);
+                await _broker.Delay(TimeSpan.FromSeconds(1));
+                await admin.FillAsync("short", Enumerable.Repeat(new string('x', 1_000), 60));
+                await _broker.Delay(TimeSpan.FromSeconds(100));
+                Assert.Equal(keptCount, shop.Pushes.Count + await admin.CountAsync("short"));
+            }
+        );
+
     [Fact]
     public void A_dead_letter_waits_until_its_revoked_way_is_declared_again() =>
         Run(
