@@ -334,6 +334,7 @@ public sealed class BrokerNode(
         )
         {
             Version = Version,
+            Limits = new(Log, _metrics?.Quotas.Refusals),
         };
     }
 

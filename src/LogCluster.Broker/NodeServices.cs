@@ -52,7 +52,7 @@ internal sealed class NodeServices
         Traffic = new(runtime.Time);
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
-        Produce = new(context, replicas.Transactions.Verifier, replicas.Live);
+        Produce = new(context, replicas.Transactions.Verifier, new(metadata, Partitions, runtime), replicas.Live);
         Records = context;
         foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
             producer.Open(ProduceOver, new(context));

@@ -79,8 +79,8 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// <summary>The offset of the first record that the machine has not applied.</summary>
     public OffsetMonitor Applied { get; }
 
-    /// <summary>Lets the simulator look at the state between two turns.</summary>
-    internal TMachine Machine => _machine;
+    /// <summary>Outside of a command, use only its thread-safe parts. The simulator may look at all of it between two turns.</summary>
+    public TMachine Machine => _machine;
 
     /// <summary>
     /// The base sequence in the header of every batch. Kafka's coordinators write 0 there, although they have no producer id.

@@ -95,7 +95,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         var join = JoinCommand.From(request, version, client, UniqueId());
         return await _shards.RunAsync(
             request.GroupId,
-            machine => machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester),
+            machine =>
+                HasRoomForGroup(machine, join.GroupId)
+                    ? machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester)
+                    : JoinReplies.Rejected(join.MemberId, ErrorCode.PolicyViolation),
             error => JoinReplies.Rejected(join.MemberId, error),
             timeout: null
         );
@@ -147,7 +150,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version, Requester? requester = null) =>
         _shards.RunAsync(
             request.GroupId,
-            machine => machine.CommitOffsets(request, version, requester),
+            machine =>
+                HasRoomForOffsets(
+                    machine,
+                    request.GroupId,
+                    request.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex))
+                )
+                    ? machine.CommitOffsets(request, version, requester)
+                    : OffsetCommits.Rejected(request, ErrorCode.PolicyViolation),
             error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
             settings.CommitTimeout
         );
@@ -169,13 +179,19 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         Func<string, Uuid> topicIdOf
     )
     {
+        var partitions = request.Topics.SelectMany(
+            topic => topic.Partitions,
+            (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex)
+        );
         return _shards.RunAsync(
             _shards.PartitionOf(request.GroupId),
             (machine, log) =>
                 machine.CommitOffsets(
                     request,
                     version,
-                    log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None,
+                    HasRoomForOffsets(machine, request.GroupId, partitions)
+                        ? log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None
+                        : ErrorCode.PolicyViolation,
                     topicIdOf
                 ),
             error =>
@@ -315,19 +331,39 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so
     /// heartbeats keep their sessions then.
     /// </summary>
+    /// <param name="creates">The command may create the group, so the limit of its tenant applies: POLICY_VIOLATION.</param>
     internal Task<T> RunAsync<T>(
         string groupId,
         Func<Group?, GroupDecisionBuilder, T> command,
         Func<ErrorCode, T> reject,
-        Requester? requester = null
+        Requester? requester = null,
+        bool creates = false
     ) =>
-        _shards.RunAsync(
+        _shards.RunAsync<T>(
             groupId,
-            machine => machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester),
+            machine =>
+                !creates || HasRoomForGroup(machine, groupId)
+                    ? machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester)
+                    : reject(ErrorCode.PolicyViolation),
             reject,
             settings.CommitTimeout,
             mayWrite: false
         );
+
+    private bool HasRoomForGroup(GroupStateMachine machine, string groupId) =>
+        machine.Table.Find(groupId) is not null || _shards.HasRoom(groupId, LimitKeys.Groups, count: 1, other => other.Table.GroupCounts);
+
+    /// <summary>A commit that only moves existing offsets always has room.</summary>
+    private bool HasRoomForOffsets(GroupStateMachine machine, string groupId, IEnumerable<TopicPartition> partitions)
+    {
+        if (!HasRoomForGroup(machine, groupId))
+            return false;
+        if (context.LimitFor(groupId, LimitKeys.Offsets) is null)
+            return true;
+        var offsets = machine.Table.Find(groupId)?.Offsets;
+        var newCount = partitions.Where(id => offsets?.Find(id.Topic, id.Partition) is null).Distinct().Count();
+        return _shards.HasRoom(groupId, LimitKeys.Offsets, newCount, other => other.Table.OffsetCounts);
+    }
 
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)

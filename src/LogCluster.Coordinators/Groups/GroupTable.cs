@@ -4,6 +4,7 @@ using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Groups.Streams;
+using LogCluster.Coordinators.Shards;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
@@ -17,7 +18,14 @@ internal sealed class GroupTable
 {
     private readonly SortedDictionary<string, GroupEntry> _groups = new(StringComparer.Ordinal);
 
-    public PendingOffsets Pending { get; } = new();
+    public GroupTable() => Pending = new(OffsetCounts);
+
+    public TenantCounts GroupCounts { get; } = new();
+
+    /// <summary>The committed and the pending offsets.</summary>
+    public TenantCounts OffsetCounts { get; } = new();
+
+    public PendingOffsets Pending { get; }
 
     public ResetHistory Resets { get; } = new();
 
@@ -36,12 +44,14 @@ internal sealed class GroupTable
     public void RemoveIfUnused(string groupId)
     {
         if (Find(groupId) is { Offsets.IsEmpty: true, Group: { MayExpire: true, GroupEndOffset: 0 } } && !Pending.HasAny(groupId))
-            _groups.Remove(groupId);
+            Forget(groupId);
     }
 
     public void Clear()
     {
         _groups.Clear();
+        GroupCounts.Clear();
+        OffsetCounts.Clear();
         Pending.Clear();
         Resets.Clear();
         RemovalEndOffset = 0;
@@ -101,7 +111,7 @@ internal sealed class GroupTable
         {
             var entry = GetOrAdd(key.GroupId);
             if (end.IsCommit && (entry.Offsets.Find(key.Topic, key.Partition)?.RecordOffset ?? -1) < offset.RecordOffset)
-                entry.Offsets.Set(key.Topic, key.Partition, offset);
+                SetOffset(entry, key, offset);
             entry.CommitsEndOffset = end.Offset + 1;
             RemoveIfEmpty(entry);
         }
@@ -123,7 +133,8 @@ internal sealed class GroupTable
         entry.CommitsEndOffset = record.Offset + 1;
         if (value is null)
         {
-            entry.Offsets.Remove(key.Topic, key.Partition);
+            if (entry.Offsets.Remove(key.Topic, key.Partition))
+                OffsetCounts.Add(entry.Id, -1);
             Pending.Remove(key);
             RemoveIfEmpty(entry);
             return;
@@ -135,7 +146,7 @@ internal sealed class GroupTable
         if (record.IsPending)
             Pending.Add(record.TransactionalProducerId, key, offset);
         else
-            entry.Offsets.Set(key.Topic, key.Partition, offset);
+            SetOffset(entry, key, offset);
     }
 
     private void ApplyGroup(string groupId, GroupMetadataValue? value, AppliedRecord record)
@@ -198,15 +209,29 @@ internal sealed class GroupTable
 
     private GroupEntry GetOrAdd(string groupId)
     {
-        if (!_groups.TryGetValue(groupId, out var entry))
-            _groups.Add(groupId, entry = new GroupEntry(groupId));
+        if (_groups.TryGetValue(groupId, out var entry))
+            return entry;
+        _groups.Add(groupId, entry = new GroupEntry(groupId));
+        GroupCounts.Add(groupId, 1);
         return entry;
     }
 
     private void RemoveIfEmpty(GroupEntry entry)
     {
         if (entry.Group is null && entry.Offsets.IsEmpty)
-            _groups.Remove(entry.Id);
+            Forget(entry.Id);
+    }
+
+    private void Forget(string groupId)
+    {
+        if (_groups.Remove(groupId))
+            GroupCounts.Add(groupId, -1);
+    }
+
+    private void SetOffset(GroupEntry entry, OffsetKey key, CommittedOffset offset)
+    {
+        if (entry.Offsets.Set(key.Topic, key.Partition, offset))
+            OffsetCounts.Add(entry.Id, 1);
     }
 }
 

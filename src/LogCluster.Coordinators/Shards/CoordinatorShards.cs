@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Replication;
 using LogCluster.StateMachines;
 
@@ -144,6 +145,24 @@ public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Fun
         }
 
         return (ErrorCode.None, items);
+    }
+
+    /// <summary>
+    /// Whether the tenant of a name may get further things on this node. A refusal is reported. Shards do not wait for each other, so
+    /// commands that run at the same moment may together exceed a limit.
+    /// </summary>
+    /// <param name="key">One of <see cref="LimitKeys"/>.</param>
+    /// <param name="countsOf">Runs on the caller's thread, for the machines of all shards.</param>
+    internal bool HasRoom(string name, string key, int count, Func<TMachine, TenantCounts> countsOf)
+    {
+        if (
+            count == 0
+            || context.LimitFor(name, key) is not { } limit
+            || All.Sum(shard => countsOf(shard.Host.Machine).Of(limit.Tenant)) + count <= limit.CountMax
+        )
+            return true;
+        context.OnLimitReached(limit);
+        return false;
     }
 
     private ErrorCode NotLeading(int partition) =>

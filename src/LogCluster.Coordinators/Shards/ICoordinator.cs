@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Replication;
 
 namespace LogCluster.Coordinators.Shards;
@@ -42,4 +43,10 @@ public interface ICoordinatorContext
     /// A shard failed unexpectedly, or skipped an unreadable record. Only that shard is affected, and it recovers by itself.
     /// </summary>
     void OnFailure(int partition, Exception reason);
+
+    /// <inheritdoc cref="Metadata.Images.QuotaImage.LimitFor"/>
+    TenantLimit? LimitFor(string name, string key) => null;
+
+    /// <summary>A limit has refused something new.</summary>
+    void OnLimitReached(TenantLimit limit) { }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 using LogCluster.Replication;
@@ -78,7 +79,7 @@ public sealed class TransactionCoordinator : ICoordinator
         return Response(
             await AfterEndAsync(
                 init.TransactionalId,
-                () => GrantAsync(init.TransactionalId, (machine, freshId) => machine.InitProducer(init with { FreshProducerId = freshId })),
+                () => GrantAsync(init.TransactionalId, (machine, freshId) => Init(machine, init with { FreshProducerId = freshId })),
                 grant => grant.Error
             )
         );
@@ -91,6 +92,12 @@ public sealed class TransactionCoordinator : ICoordinator
                 ProducerEpoch = grant.ProducerEpoch,
             };
     }
+
+    private Decision<ProducerGrant> Init(TransactionStateMachine machine, ProducerInit init) =>
+        machine.Table.Find(init.TransactionalId) is not null
+        || _shards.HasRoom(init.TransactionalId, LimitKeys.TransactionalIds, count: 1, other => other.Table.Counts)
+            ? machine.InitProducer(init)
+            : ProducerGrant.Rejected(ErrorCode.PolicyViolation);
 
     /// <summary>Adds partitions to the open transaction of a producer, or begins one.</summary>
     /// <param name="hasOwnEpoch">The producer adds partitions by producing to them (KIP-890).</param>

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.StateMachines;
 
@@ -16,11 +17,14 @@ internal sealed class TransactionTable
     /// <summary>The offset after the last record that removed an id. A reply that an id does not exist depends on it.</summary>
     public long RemovalEndOffset { get; private set; }
 
+    public TenantCounts Counts { get; } = new();
+
     public TransactionEntry? Find(string id) => _entries.GetValueOrDefault(id);
 
     public void Clear()
     {
         _entries.Clear();
+        Counts.Clear();
         RemovalEndOffset = 0;
     }
 
@@ -33,13 +37,18 @@ internal sealed class TransactionTable
         var (id, transaction) = TransactionRecords.Read(record);
         if (transaction is null)
         {
-            _entries.Remove(id);
+            if (_entries.Remove(id))
+                Counts.Add(id, -1);
             RemovalEndOffset = record.Offset + 1;
             return;
         }
 
         if (!_entries.TryGetValue(id, out var entry))
+        {
             _entries.Add(id, entry = new TransactionEntry(transaction));
+            Counts.Add(id, 1);
+        }
+
         entry.Apply(transaction, record.Offset + 1);
     }
 }

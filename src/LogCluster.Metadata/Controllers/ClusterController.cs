@@ -21,10 +21,11 @@ public sealed class ClusterController : IStateMachine
     private MutationQuotas? _mutations;
     private short _metadataVersion = MetadataVersions.Newest;
 
-    public ClusterController(ControllerDefaults defaults, Random random)
+    /// <param name="limitReport">Gets the limit of a tenant each time it refuses partitions.</param>
+    public ClusterController(ControllerDefaults defaults, Random random, Action<TenantLimit>? limitReport = null)
     {
         _random = random;
-        _state = new ControllerState(defaults);
+        _state = new ControllerState(defaults) { LimitReport = limitReport };
         _brokers = new BrokerSupervisor(_state);
         _elections = new PeriodicElections(_state);
     }

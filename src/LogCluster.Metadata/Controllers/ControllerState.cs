@@ -1,5 +1,6 @@
 using System.Globalization;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
@@ -30,6 +31,9 @@ internal sealed class ControllerState
     public PartitionIndex Index { get; } = new();
 
     public BrokerSessions Sessions { get; } = new();
+
+    /// <summary>Gets the limit of a tenant each time it refuses something.</summary>
+    public Action<TenantLimit>? LimitReport { get; init; }
 
     /// <summary>What the brokers last reported for the partitions in doubt. Not in the log.</summary>
     public SurveyedLogEnds? LogEnds { get; set; }

@@ -12,6 +12,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
     private readonly MetadataImage _image = state.Image;
     private readonly ClusterView _view = state.View;
     private readonly List<IMetadataRecord> _records = [];
+    private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
     private int _added;
 
     public MetadataDecision<CreatePartitionsResponse> Decide(CreatePartitionsRequest request)
@@ -110,9 +111,10 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
             records.Add(record);
         }
 
-        var throttled = allowance?.Spend(records.Count);
-        if (throttled is null)
-            _records.AddRange(records);
-        return throttled;
+        if ((_limits.Check(topic.Name, records.Count) ?? allowance?.Spend(records.Count)) is { } refusal)
+            return refusal;
+        _limits.Add(topic.Name, records.Count);
+        _records.AddRange(records);
+        return null;
     }
 }

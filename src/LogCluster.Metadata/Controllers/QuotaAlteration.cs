@@ -79,7 +79,10 @@ public static class QuotaAlteration
 
     private static string? FaultOfRate(QuotaEntity entity, string key, double rate)
     {
-        if (!QuotaKeys.All.Contains(key, StringComparer.Ordinal) || (key == QuotaKeys.Connections) == (entity.Ip is null))
+        var isLimit = LimitKeys.All.Contains(key, StringComparer.Ordinal);
+        if (isLimit && (entity is not { User: { } user, ClientId: null } || Tenants.Of(Tenants.PrefixOf(user)) != user))
+            return $"{key} is for a tenant: one user, without a client id, and without a dot in its name.";
+        if (!isLimit && (!QuotaKeys.All.Contains(key, StringComparer.Ordinal) || (key == QuotaKeys.Connections) == (entity.Ip is null)))
             return $"Invalid configuration key {Excerpt.Of(key)}";
         if (rate is not > 0)
             return $"Quota {key} must be greater than 0";

@@ -24,6 +24,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
     private readonly List<IMetadataRecord> _records = [];
     private readonly SortedDictionary<string, string> _collisions = new(StringComparer.Ordinal);
     private readonly SettingsBudget _settings = new();
+    private readonly PartitionLimits _limits = new(state.Image, state.LimitReport);
     private int _partitions;
 
     public MetadataDecision<CreateTopicsResponse> Decide(CreateTopicsRequest request)
@@ -84,6 +85,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, noLeader);
         if (_partitions + placement.Count > PartitionsPerRequestMax)
             return Reject(topic, TooManyPartitions);
+        if (_limits.Check(topic.Name, placement.Count) is { } beyondLimit)
+            return Reject(topic, beyondLimit);
         var settings = OverridesOf(topic)
             .Select(pair => claims.Change(ConfigResource.Topic(topic.Name), pair.Key, old: null, pair.Value))
             .ToList();
@@ -93,6 +96,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         if (throttled is not null)
             return Reject(topic, throttled);
         _partitions += placement.Count;
+        _limits.Add(topic.Name, placement.Count);
         if (TopicNames.CanCollide(topic.Name))
             _collisions[TopicNames.Normalize(topic.Name)] = topic.Name;
         if (!validateOnly)

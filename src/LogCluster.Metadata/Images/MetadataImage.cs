@@ -56,6 +56,13 @@ public sealed record MetadataImage
 
     public TopicImage? FindTopic(string name) => Topics.GetValueOrDefault(name);
 
+    /// <summary>The topics with the prefix of a tenant. It looks at all topics.</summary>
+    public IEnumerable<TopicImage> TopicsOf(string tenant)
+    {
+        var prefix = Tenants.PrefixOf(tenant);
+        return Topics.Values.Where(topic => topic.Name.StartsWith(prefix, StringComparison.Ordinal));
+    }
+
     public TopicImage? FindTopic(Uuid id) => TopicNamesById.TryGetValue(id, out var name) ? Topics[name] : null;
 
     /// <summary>

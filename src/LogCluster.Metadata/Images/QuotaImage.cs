@@ -51,6 +51,11 @@ public sealed class QuotaImage
         Quota? OfUser(string? user) => Find(new(user, client.ClientId), key) ?? Find(new(user, Default), key) ?? Find(new(user), key);
     }
 
+    /// <summary>The limit that applies to the name of a topic, a group or a transactional id; null without one.</summary>
+    /// <param name="key">One of <see cref="LimitKeys"/>.</param>
+    public TenantLimit? LimitFor(string name, string key) =>
+        !IsEmpty && Tenants.Of(name) is { } tenant && Find(new(tenant), key) is { } quota ? new(tenant, key, (long)quota.Rate) : null;
+
     /// <summary>Returns itself for a record of another kind.</summary>
     public QuotaImage With(IMetadataRecord record)
     {

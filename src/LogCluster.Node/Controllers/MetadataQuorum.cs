@@ -108,7 +108,11 @@ public sealed partial class MetadataQuorum : IDisposable
                     ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
                     : BootstrapFile.TryRead(runtime.Disk, settings.DataDirectory, records),
         };
-        _controllerHost = new StateMachineHost<ClusterController>(Raft, new ClusterController(defaults, runtime.OwnRandom()), runtime.Time)
+        _controllerHost = new StateMachineHost<ClusterController>(
+            Raft,
+            new ClusterController(defaults, runtime.OwnRandom(), runtime.Limits.Report),
+            runtime.Time
+        )
         {
             Rules = rules,
             FailureReport = OnControllerFailure,

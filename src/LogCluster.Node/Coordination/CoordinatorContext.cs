@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
@@ -11,7 +12,7 @@ namespace LogCluster.Node.Coordination;
 /// <summary>
 /// Connects a coordinator to the metadata and the failure reports of its node. Each kind adds its own events. Thread-safe.
 /// </summary>
-public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeReplication replication, NodeFailures failures)
+public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeReplication replication, NodeRuntime runtime)
     : ICoordinatorContext
 {
     public string TopicName => topic.Name;
@@ -24,7 +25,11 @@ public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeR
     public bool IsAssigned(int partition) => Image.FindTopic(topic.Name)?.Partitions.GetValueOrDefault(partition)?.Leader == self;
 
     public void OnFailure(int partition, Exception reason) =>
-        failures.Report(FailureDomain.Coordinator, new TopicPartition(topic.Name, partition).ToString(), reason);
+        runtime.Failures.Report(FailureDomain.Coordinator, new TopicPartition(topic.Name, partition).ToString(), reason);
+
+    public TenantLimit? LimitFor(string name, string key) => Image.Quotas.LimitFor(name, key);
+
+    public void OnLimitReached(TenantLimit limit) => runtime.Limits.Report(limit);
 
     /// <summary>Other nodes have taken over these partitions.</summary>
     public abstract void OnMoved(PartitionList partitions);

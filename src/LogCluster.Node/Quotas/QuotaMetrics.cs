@@ -17,7 +17,13 @@ public sealed class QuotaMetrics
         _time = meter.CreateCounter<double>("logcluster.quota.throttle.time", "s", "The sum of the pauses that quotas imposed on clients.");
         foreach (var key in QuotaKeys.All)
             Throttled(key, pauseMs: 0, count: 0);
+        Refusals = meter.CreateCounter<long>("logcluster.quota.refusals", null, "New things that the limit of a tenant has refused.");
+        foreach (var key in LimitKeys.All)
+            Refusals.Add(0, new KeyValuePair<string, object?>("quota", key));
     }
+
+    /// <summary>Its label is the key of the limit.</summary>
+    public Counter<long> Refusals { get; }
 
     public void Throttled(string key, double pauseMs, int count = 1)
     {

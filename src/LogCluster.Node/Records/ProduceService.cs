@@ -22,7 +22,7 @@ namespace LogCluster.Node.Records;
 /// </list>
 /// It serves the partitions that this node leads. A <see cref="ProduceRouter"/> reaches those of any node.
 /// </summary>
-public sealed class ProduceService(RecordContext node, PartitionVerifier verifier, LiveConfig config)
+public sealed class ProduceService(RecordContext node, PartitionVerifier verifier, ProducerLimits limits, LiveConfig config)
 {
     /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
@@ -37,6 +37,7 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
         if (isNode && call.OnBehalfOf is { } caller)
             return AppendPaidAsync(client.Sender with { Caller = caller }, call);
         node.Quotas.ChargeProduced(client, call.SizeBytes);
+        call.IsOfClient = !isNode;
         if (!isNode)
             return AppendPaidAsync(client.Sender, call);
         Authorize(client.Sender, call);
@@ -138,6 +139,8 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
             return ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}");
         if (batch.Records.IsNull)
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");
+        if (call.IsOfClient && limits.Admit(partition, batch.Records.Memory.Span) is { } beyondLimit)
+            return ProduceResult.Refused(beyondLimit.Code, beyondLimit.Message);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
@@ -175,6 +178,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     /// <summary>Null for the cluster itself.</summary>
     internal Principal? User { get; set; }
+
+    /// <summary>The producer is a client's own. Those of nodes, which write for AMQP and for standing work, meet no limit.</summary>
+    internal bool IsOfClient { get; set; }
 
     internal long StartedAt { get; set; }
 

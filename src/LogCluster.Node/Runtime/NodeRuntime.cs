@@ -24,6 +24,8 @@ public sealed record NodeRuntime(
     /// <summary>The version of the program, which other nodes and tools may ask for.</summary>
     public required string Version { get; init; }
 
+    public required LimitRefusals Limits { get; init; }
+
     /// <summary>Opens connections to the listener between brokers.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
 

@@ -36,7 +36,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     private volatile TopologyLeases? _leases;
 
     public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
-        : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime.Failures)
+        : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
     {
         _node = node;
         _provisioner = provisioner;

@@ -293,6 +293,13 @@ public sealed class PartitionLog : IDisposable
             return _local.Producers.Producers;
     }
 
+    /// <summary>The number of idempotent producers that the log remembers.</summary>
+    public int CountProducers()
+    {
+        lock (_local.Sync)
+            return _local.Producers.Count;
+    }
+
     /// <summary>Returns the state of an idempotent producer; null when the log does not know it.</summary>
     public ProducerState? FindProducer(long producerId)
     {

@@ -55,12 +55,16 @@ public sealed class UsersTests
     {
         await using var node = await BrokerProcess.StartAsync(Authorizer);
         var logctl = new Logctl(node.Bootstrap);
-        (await logctl.RunAsync("tenants create shop --generate --produce 2MB")).Succeeded();
+        (await logctl.RunAsync("tenants create shop --generate --produce 2MB --max-groups 5 --max-offsets none")).Succeeded();
         (await logctl.RunAsync("tenants create shop.eu --generate")).Failed(2, "no prefix contains another");
         (await logctl.RunAsync("acls add eve read group/ba*")).Succeeded();
         (await logctl.RunAsync("tenants create bank --generate")).Failed(1, "is not free");
         (await logctl.RunAsync("quotas set user/* client-id/app --mutations 0.5")).Succeeded();
-        Assert.Equal(["shop,shop.,producer_byte_rate=2000000"], (await logctl.RunAsync("tenants list -o csv")).Lines[1..]);
+        Assert.Matches(
+            @"^shop,shop\.,\W*group_limit=5\W+partition_limit=1000\W+producer_byte_rate=2000000\W+producer_limit=20000\W+transactional_id",
+            Assert.Single((await logctl.RunAsync("tenants list -o csv")).Lines[1..])
+        );
+        (await logctl.RunAsync("quotas set user/* --max-groups 5")).Failed(1, "is for a tenant");
         (await logctl.RunAsync("tenants delete shop --execute")).Succeeded();
         Assert.Equal(["user/* client-id/app,controller_mutation_rate,0.5"], (await logctl.RunAsync("quotas list -o csv")).Lines[1..]);
         Assert.Empty((await logctl.RunAsync("acls list --of shop -o jsonl")).Succeeded().Lines);

@@ -97,9 +97,20 @@ internal sealed class RateOptions
         if (hasConnections)
             Add(QuotaKeys.Connections, "--connections", "New connections of an address in a second.");
 
+        Add(LimitKeys.Partitions, "--max-partitions", "Partitions of a tenant's topics, in the whole cluster.");
+        Add(LimitKeys.Groups, "--max-groups", "Groups of a tenant on each broker.");
+        Add(LimitKeys.Offsets, "--max-offsets", "Committed offsets of its groups on each broker.");
+        Add(LimitKeys.Producers, "--max-producers", "Idempotent producers of its partitions on each broker.");
+        Add(LimitKeys.TransactionalIds, "--max-transactional-ids", "Its transactional ids on each broker.");
+
         void Add(string key, string name, string description)
         {
-            _options.Add((key, new(name) { Description = description, HelpName = "RATE" }));
+            _options.Add(
+                (
+                    key,
+                    new(name) { Description = description, HelpName = LimitKeys.All.Contains(key, StringComparer.Ordinal) ? "N" : "RATE" }
+                )
+            );
             command.Add(_options[^1].Option);
         }
     }
@@ -116,6 +127,13 @@ internal sealed class RateOptions
     {
         if (text == "none")
             return null;
+        if (LimitKeys.All.Contains(key, StringComparer.Ordinal))
+        {
+            return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var count) && count > 0
+                ? count
+                : throw new WrongCommandLineException($"{option} {text}: write a whole number above 0, or none.");
+        }
+
         var rate =
             key is QuotaKeys.Produce or QuotaKeys.Consume ? Units.ParseSize(text) ?? 0
             : double.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var number) ? number

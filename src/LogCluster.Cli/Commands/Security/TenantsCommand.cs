@@ -1,8 +1,10 @@
 using System.CommandLine;
 using LogCluster.Admin;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Core;
 using LogCluster.Core.Security;
 
 namespace LogCluster.Cli.Commands.Security;
@@ -14,6 +16,16 @@ namespace LogCluster.Cli.Commands.Security;
 internal static class TenantsCommand
 {
     private static readonly ResourceType[] Owned = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
+
+    /// <summary>A node of 1 GiB can hold all these for a few tenants.</summary>
+    private static readonly (string Key, double? Rate)[] DefaultLimits =
+    [
+        (LimitKeys.Partitions, 1_000),
+        (LimitKeys.Groups, 1_000),
+        (LimitKeys.Offsets, 20_000),
+        (LimitKeys.Producers, 20_000),
+        (LimitKeys.TransactionalIds, 1_000),
+    ];
 
     public static LogctlCommand Create(CommonOptions common) =>
         new("tenants", "Gives a team its own user, names and quotas.", "logctl tenants create shop --generate", "logctl tenants list")
@@ -30,7 +42,7 @@ internal static class TenantsCommand
             var tenants = await ListAsync(context.Admin);
             using var rows = context.List("No tenants.", "tenant", "prefix", "quotas");
             foreach (var tenant in tenants)
-                rows.Write(tenant, PrefixOf(tenant), quotas[new(tenant)].ToList());
+                rows.Write(tenant, Tenants.PrefixOf(tenant), quotas[new(tenant)].ToList());
         });
 
     private static LogctlCommand Add(CommonOptions common)
@@ -61,15 +73,16 @@ internal static class TenantsCommand
             var plan = await creation.PlanAsync(UserAction.Create);
             if (!context.Get(adopt))
                 await RefuseOverlapAsync(context.Admin, tenant);
-            if (context.OnlyPreviews($"create user {tenant}, and give it all names with the prefix \"{PrefixOf(tenant)}\""))
+            if (context.OnlyPreviews($"create user {tenant}, and give it all names with the prefix \"{Tenants.PrefixOf(tenant)}\""))
                 return;
             var password = source.Read(context);
             // The password comes last: the tenant never logs in without limits, and the command can be repeated after a failure.
             await context.Admin.Acls.AddAsync(AclsOf(tenant));
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
+            await AddDefaultLimitsAsync(context.Admin, tenant, given: rates.ConvertAll(rate => rate.Key));
             await creation.ApplyAsync(plan, password);
             using var rows = context.Rows("tenant", "prefix", "password");
-            rows.Write(tenant, PrefixOf(tenant), context.Get(source.Generated) ? password : null);
+            rows.Write(tenant, Tenants.PrefixOf(tenant), context.Get(source.Generated) ? password : null);
         });
     }
 
@@ -103,10 +116,24 @@ internal static class TenantsCommand
         });
     }
 
+    private static async Task AddDefaultLimitsAsync(AdminClient admin, string tenant, List<string> given)
+    {
+        try
+        {
+            await admin.Quotas.ChangeAsync(new(tenant), Array.FindAll(DefaultLimits, limit => !given.Contains(limit.Key)));
+        }
+        catch (AdminException e) when (e.Error == ErrorCode.InvalidRequest)
+        {
+            await CommandContext.Errors.WriteLineAsync(
+                "Note: this cluster cannot limit the partitions, groups, offsets and producers of a tenant, so it has no such limits."
+            );
+        }
+    }
+
     /// <summary>An ACL for all names is no accident, so it does not count.</summary>
     private static async Task RefuseOverlapAsync(AdminClient admin, string tenant)
     {
-        var prefix = PrefixOf(tenant);
+        var prefix = Tenants.PrefixOf(tenant);
         var acls =
             from acl in (await admin.Acls.ListAsync(new())).Except(AclsOf(tenant))
             where Owned.Contains(acl.Type) && acl.Permission == PermissionType.Allow && acl.Name != Acl.Wildcard
@@ -134,12 +161,10 @@ internal static class TenantsCommand
 
     private static Argument<string> NameArgument() => new("tenant") { Description = "Letters, digits and hyphens." };
 
-    private static string PrefixOf(string tenant) => $"{tenant}.";
-
     private static Acl[] AclsOf(string tenant) =>
         Array.ConvertAll(Owned, type => new Acl(
             type,
-            PrefixOf(tenant),
+            Tenants.PrefixOf(tenant),
             PatternType.Prefixed,
             $"{Principal.User(tenant)}",
             Acl.Wildcard,

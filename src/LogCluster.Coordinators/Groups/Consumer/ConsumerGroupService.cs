@@ -40,7 +40,8 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
             request.GroupId,
             (group, decision) => ConsumerHeartbeats.Decide(group, heartbeat, decision),
             error => new() { ErrorCode = error },
-            requester
+            requester,
+            creates: request.MemberEpoch == ModernMember.JoinEpoch
         );
     }
 

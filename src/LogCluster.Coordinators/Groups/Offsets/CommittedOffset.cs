@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.Protocol.GroupRecords;
 
@@ -68,26 +69,30 @@ internal sealed class OffsetTable
     public CommittedOffset? Find(string topic, int partition) =>
         _byTopic.TryGetValue(topic, out var partitions) ? partitions.GetValueOrDefault(partition) : null;
 
-    public void Set(string topic, int partition, CommittedOffset offset)
+    /// <summary>True if the partition had no offset.</summary>
+    public bool Set(string topic, int partition, CommittedOffset offset)
     {
         if (!_byTopic.TryGetValue(topic, out var partitions))
             _byTopic.Add(topic, partitions = new SortedList<int, CommittedOffset>(0));
+        var count = partitions.Count;
         partitions[partition] = offset;
+        return partitions.Count > count;
     }
 
-    public void Remove(string topic, int partition)
+    /// <summary>False if the partition had no offset.</summary>
+    public bool Remove(string topic, int partition)
     {
-        if (_byTopic.TryGetValue(topic, out var partitions))
-        {
-            var isRemoved = partitions.Remove(partition);
-            if (isRemoved && partitions.Count == 0)
-                _byTopic.Remove(topic);
-        }
+        if (!_byTopic.TryGetValue(topic, out var partitions) || !partitions.Remove(partition))
+            return false;
+        if (partitions.Count == 0)
+            _byTopic.Remove(topic);
+        return true;
     }
 }
 
 /// <summary>Offsets committed in transactions that are still open, by producer (KIP-98).</summary>
-internal sealed class PendingOffsets
+/// <param name="counts">Pending offsets count in a limit too, or one transaction could add any number.</param>
+internal sealed class PendingOffsets(TenantCounts counts)
 {
     private readonly SortedDictionary<long, SortedDictionary<OffsetKey, CommittedOffset>> _byProducer = [];
 
@@ -95,6 +100,8 @@ internal sealed class PendingOffsets
     {
         if (!_byProducer.TryGetValue(producerId, out var offsets))
             _byProducer.Add(producerId, offsets = []);
+        if (!offsets.ContainsKey(key))
+            counts.Add(key.GroupId, 1);
         offsets[key] = offset;
     }
 
@@ -118,12 +125,21 @@ internal sealed class PendingOffsets
     public void Remove(OffsetKey key)
     {
         foreach (var offsets in _byProducer.Values)
-            offsets.Remove(key);
+        {
+            if (offsets.Remove(key))
+                counts.Add(key.GroupId, -1);
+        }
     }
 
     /// <summary>Removes and returns the pending offsets of a transaction that ended.</summary>
-    public IReadOnlyCollection<KeyValuePair<OffsetKey, CommittedOffset>> Remove(long producerId) =>
-        _byProducer.Remove(producerId, out var offsets) ? offsets : [];
+    public IReadOnlyCollection<KeyValuePair<OffsetKey, CommittedOffset>> Remove(long producerId)
+    {
+        if (!_byProducer.Remove(producerId, out var offsets))
+            return [];
+        foreach (var key in offsets.Keys)
+            counts.Add(key.GroupId, -1);
+        return offsets;
+    }
 
     public void Clear() => _byProducer.Clear();
 }

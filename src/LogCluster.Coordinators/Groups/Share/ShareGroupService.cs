@@ -29,7 +29,8 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             request.GroupId,
             (group, decision) => ShareHeartbeats.Decide(group, request, client, decision),
             error => (new() { ErrorCode = error }, null),
-            requester
+            requester,
+            creates: request.MemberEpoch == ModernMember.JoinEpoch
         );
         return response
             ?? await CompleteAsync(
@@ -111,7 +112,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
     {
         if (groupId.Length == 0)
             return FaultOf(ErrorCode.InvalidGroupId);
-        var (fault, change) = await coordinator.RunAsync(groupId, Begin, error => (FaultOf(error), null));
+        var (fault, change) = await coordinator.RunAsync(groupId, Begin, error => (FaultOf(error), null), creates: creates);
         return fault ?? await CompleteAsync(change!, (_, error, _) => FaultOf(error), FaultOf);
 
         (Fault?, StateChange?) Begin(Group? found, GroupDecisionBuilder decision)

@@ -29,7 +29,8 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
             request.GroupId,
             (group, decision) => StreamsHeartbeats.Decide(group, heartbeat, decision),
             error => StreamsHeartbeats.Rejected(new(error, null)),
-            requester
+            requester,
+            creates: request.MemberEpoch == ModernMember.JoinEpoch
         );
     }
 

@@ -27,6 +27,11 @@ const quotaKeys: Record<string, string> = {
   request_percentage: "Percent of a thread",
   controller_mutation_rate: "Partition changes a second",
   connection_creation_rate: "Connections a second",
+  partition_limit: "Partitions of a tenant, in the whole cluster",
+  group_limit: "Groups of a tenant",
+  offset_limit: "Committed offsets of a tenant",
+  producer_limit: "Producers of a tenant's partitions",
+  transactional_id_limit: "Transactional ids of a tenant",
 };
 
 const ruleOf = ({ permission, operation, type, name, pattern, host }: Acl) =>

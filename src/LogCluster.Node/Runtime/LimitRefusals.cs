@@ -1,0 +1,24 @@
+using System.Diagnostics.Metrics;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Runtime;
+
+/// <summary>Logs and counts what the limits of tenants refuse. Many responses have no room for that reason. Thread-safe.</summary>
+/// <param name="refusals">Null on a node that measures nothing.</param>
+public sealed partial class LimitRefusals(ILogger logger, Counter<long>? refusals)
+{
+    public void Report(TenantLimit limit)
+    {
+        refusals?.Add(1, new KeyValuePair<string, object?>("quota", limit.Key));
+        LogLimitReached(logger, limit.Refusal.Message!);
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.LimitReached,
+        Level = LogLevel.Warning,
+        Message = "Refused a request at the limit of a tenant, which logctl quotas set can raise. {Reason}"
+    )]
+    private static partial void LogLimitReached(ILogger logger, string reason);
+}
