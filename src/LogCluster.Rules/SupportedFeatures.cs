@@ -26,8 +26,8 @@ public static class SupportedFeatures
     ];
 
     /// <summary>
-    /// Our own feature, for what an older release of LogCluster would misread. Kafka refuses a cluster with a feature that it
-    /// does not know, so the level is stored in a tagged field, and only our tools are told of it.
+    /// Our own feature, for the formats that an older release would misread. Kafka refuses a cluster with a feature that it
+    /// does not know, so the level is stored in a tagged field, and only our tools see it.
     /// </summary>
     public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, 1);
 

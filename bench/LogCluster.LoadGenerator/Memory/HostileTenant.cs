@@ -24,7 +24,7 @@ internal sealed class HostileTenant(int port)
     [
         ("messages of 10 B to 15 MB pass a held one", (_, connection) => SendEverySizeAsync(connection)),
         ("8 MB for 20 queues with busy consumers", (_, connection) => FanOutAsync(connection)),
-        ("a temporary queue that nobody reads", (_, connection) => ForgetQueueAsync(connection)),
+        ("a temporary queue without a consumer", (_, connection) => ForgetQueueAsync(connection)),
         ("keys that are costly to route", (_, connection) => RouteAtCostAsync(connection)),
         ("bodies that never come", (tenant, _) => tenant.AnnounceAsync()),
         ("leaked channels", (tenant, _) => tenant.LeakChannelsAsync()),
