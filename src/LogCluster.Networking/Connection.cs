@@ -132,6 +132,9 @@ public sealed partial class Connection : IDisposable
     /// <summary>The memory of the responses and pushed frames that are not sent yet.</summary>
     public long UnsentBytes => Volatile.Read(ref _unsentBytes);
 
+    /// <summary>For how long the peer has read next to nothing of the frame that is being sent. It may be a moment out of date.</summary>
+    public TimeSpan SlowSendTime => _isSending && !_watch.IsReceiving ? _watch.Slow : TimeSpan.Zero;
+
     /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
     public async Task<LoginOutcome> LogInAsync(string user, string secret)
     {

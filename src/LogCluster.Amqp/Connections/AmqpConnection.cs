@@ -120,9 +120,10 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         _session.Waits.Check();
         _session.Inflow.Flush();
         _session.Output.Flush();
+        _session.Outflow.Flush(_session.Output.UnsentBytes);
         _session.EndTurn();
         if (_isDisconnected && _isCleanedUp)
-            _session.Alarm.Stop();
+            _session.Stop();
     }
 
     public void OnFailure(Exception failure)
@@ -226,6 +227,8 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
             Beat(monotonicMs);
         if (Reader.ContentDueMs <= monotonicMs && _session.Inflow.WaitingSinceMs == long.MaxValue)
             Close(new(ReplyCode.FrameError, "the body of a message has stopped arriving"));
+        if (_session.Outflow.IsInTheWay)
+            Close(new(ReplyCode.ResourceError, "the client does not read, and others wait for the memory of its messages"));
         // A receiving loop that waits does not notice the end of its socket.
         if (monotonicMs >= _disconnectAtMs || (_isBlocked && _session.Connection.IsAbandoned))
         {

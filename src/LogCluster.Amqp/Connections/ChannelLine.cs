@@ -33,7 +33,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
     public bool IsClosed => _open is null && !_isRunning && (!_awaitsCloseOk || session.IsEnding);
 
     /// <summary>It must be flushed in each turn.</summary>
-    public bool HasWork => _open is { Consumers.HasWork: true } || PublishWaitsSinceMs != long.MaxValue;
+    public bool HasWork => _open is { Consumers.HasWork: true } or { Replies.HasWork: true } || PublishWaitsSinceMs != long.MaxValue;
 
     /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
     public long PublishWaitsSinceMs => _open?.Publisher.WaitingSinceMs ?? long.MaxValue;
@@ -103,6 +103,8 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
             return;
         open.Publisher.Flush();
         Guard(open.Consumers.Flush);
+        if (open.Replies is { HasWork: true } replies)
+            Guard(replies.Flush);
         session.Alarm.WakeBy(open.Consumers.DueMs);
     }
 

@@ -10,19 +10,21 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
 {
     private readonly QueueOperations _queues = new(session);
     private readonly ExchangeOperations _exchanges = new(session);
-    private ReplyConsumer? _replies;
     private string? _lastDeclared;
 
     public ChannelPublisher Publisher { get; } = new(channel, session);
 
     public ChannelConsumers Consumers { get; } = new(channel, session);
 
+    /// <summary>Null unless it consumes direct replies.</summary>
+    public ReplyConsumer? Replies { get; private set; }
+
     /// <inheritdoc cref="ChannelPublisher.Publish"/>
     public void Publish(ClientMethod.Publish method)
     {
         if (method.Immediate)
             throw new AmqpException(ReplyCode.NotImplemented, "immediate=true");
-        Publisher.Publish(new(method.Exchange, method.Key, method.Mandatory, method.Message, method.BodyBytes), _replies?.Address);
+        Publisher.Publish(new(method.Exchange, method.Key, method.Mandatory, method.Message, method.BodyBytes), Replies?.Address);
     }
 
     public void Settle(ClientMethod.Settle method)
@@ -89,7 +91,7 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
     /// <summary>Gives back what the client holds, and confirms what it has published.</summary>
     public async Task CloseAsync()
     {
-        _replies?.End();
+        Replies?.End();
         try
         {
             await Consumers.CloseAsync();
@@ -165,13 +167,13 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
     {
         var name = NameOf(method.Queue);
         var tag = method.Tag.Length > 0 ? method.Tag : $"amq.ctag-{session.Node.NewId()}";
-        if (Consumers.Has(tag) || _replies?.Tag == tag)
+        if (Consumers.Has(tag) || Replies?.Tag == tag)
             throw new AmqpException(ReplyCode.NotAllowed, $"attempt to reuse consumer tag '{tag}'");
         if (name == ReplyConsumer.PseudoQueue)
         {
-            if (!method.NoAck || _replies is not null)
+            if (!method.NoAck || Replies is not null)
                 throw AmqpException.Precondition(method.NoAck ? "reply consumer already set" : "reply consumer cannot acknowledge");
-            _replies = new(tag, Consumers, session);
+            Replies = new(tag, Consumers, session);
         }
         else
         {
@@ -183,10 +185,10 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
 
     private Task CancelAsync(string tag)
     {
-        if (_replies?.Tag != tag)
+        if (Replies?.Tag != tag)
             return Consumers.CancelAsync(tag);
-        _replies.End();
-        _replies = null;
+        Replies.End();
+        Replies = null;
         return Task.CompletedTask;
     }
 

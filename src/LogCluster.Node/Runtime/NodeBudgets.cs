@@ -43,6 +43,15 @@ public sealed record NodeBudgets(
     /// <summary>For the messages of AMQP clients until their queues have them. When it is used up, publishers are blocked.</summary>
     public required MemoryBudget AmqpPublishes { get; init; }
 
+    /// <summary>For the batches in which those messages travel to durable queues. When it is used up, the queues take turns.</summary>
+    public required MemoryBudget AmqpBatches { get; init; }
+
+    /// <summary>
+    /// For messages on their way to AMQP clients. When it is used up, they wait in their queues. Their frames also count as responses, of
+    /// which they so leave half to Kafka's clients.
+    /// </summary>
+    public required MemoryBudget AmqpDeliveries { get; init; }
+
     /// <summary>For the messages in temporary queues and in open transactions. When it runs low, these refuse messages.</summary>
     public required MemoryBudget AmqpTemporary { get; init; }
 
@@ -62,6 +71,9 @@ public sealed record NodeBudgets(
             Queues,
             Exchanges,
             AmqpPublishes,
+            AmqpBatches,
+            AmqpBatches.Spare!,
+            AmqpDeliveries,
             AmqpTemporary,
             AmqpObjects,
         ];
@@ -87,6 +99,8 @@ public sealed record NodeBudgets(
         )
         {
             AmqpPublishes = new("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
+            AmqpBatches = new("AMQP batches", memoryBytes / 16) { Spare = new("small AMQP batches", memoryBytes / 64) },
+            AmqpDeliveries = new("AMQP deliveries", responseBytes / 2),
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             CompactionBytesMax = memoryBytes / 8,

@@ -70,6 +70,12 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>True until the leader has responded to a basic.get.</summary>
     public bool WantsOne { get; private set; }
 
+    /// <summary>Its last report has found no room in the <see cref="Outflow"/>, so it must ask for no messages.</summary>
+    public bool WaitsForRoom { get; private set; }
+
+    /// <summary>The reports in a row that have found no room.</summary>
+    public int RefusalCount { get; private set; }
+
     private QueueUpdate Next
     {
         get
@@ -103,7 +109,15 @@ internal sealed class Attachment : ILinkReceiver
             }
         );
 
-    public void AskForOne() => WantsOne = Next.WantsOne = true;
+    public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);
+
+    /// <summary>There is room again. The next turn asks for messages.</summary>
+    public void Resume() =>
+        _channel.Post(() =>
+        {
+            WaitsForRoom = false;
+            Renew();
+        });
 
     /// <summary>Begins a new epoch. The deliveries that the client has not got go back to the queue.</summary>
     public void Renew()
@@ -149,7 +163,15 @@ internal sealed class Attachment : ILinkReceiver
         return true;
     }
 
-    public void OnMessage(Incoming message) => _channel.Post(() => OnReport((QueueReport)message.Body));
+    public void OnMessage(Incoming message)
+    {
+        var report = (QueueReport)message.Body;
+        var bytes = report.Deliveries.Sum(static delivery => delivery.Content.Length);
+        if (bytes == 0 || _session.Outflow.TryAdmit(this, bytes))
+            PostReport(report, bytes);
+        else
+            PostRefusal(report.Epoch, bytes);
+    }
 
     public void OnBreak(NodeId peer, bool isGone)
     {
@@ -157,9 +179,32 @@ internal sealed class Attachment : ILinkReceiver
             _channel.Post(Renew);
     }
 
+    private void PostReport(QueueReport report, int bytes) =>
+        _channel.Post(() =>
+        {
+            _session.Outflow.Count(-bytes);
+            OnReport(report);
+        });
+
+    /// <summary>The next epoch gives the messages back, and has the leader repeat all else that the report has said.</summary>
+    private void PostRefusal(int epoch, int bytes) =>
+        _channel.Post(() =>
+        {
+            if (!IsCurrent(epoch))
+                return;
+            if (!WaitsForRoom)
+                _session.Outflow.WaitForRoom(this, bytes);
+            WaitsForRoom = true;
+            RefusalCount++;
+            (_retryPauseMs, _retryAtMs) = (0, long.MinValue);
+            Renew();
+        });
+
+    private bool IsCurrent(int epoch) => epoch == _epoch && _phase is not (Phase.Detached or Phase.Ended);
+
     private void OnReport(QueueReport report)
     {
-        if (report.Epoch != _epoch || _phase is Phase.Detached or Phase.Ended)
+        if (!IsCurrent(report.Epoch))
             return;
         if (report.IsLost)
         {
@@ -174,6 +219,7 @@ internal sealed class Attachment : ILinkReceiver
         while (_unstored.TryPeek(out var first) && first.Serial <= report.StoredSerial)
             _unstored.Dequeue();
         WantsOne &= report.ReadyCount < 0;
+        RefusalCount = report.Deliveries.Count > 0 ? 0 : RefusalCount;
         _channel.OnReport(this, report);
         foreach (var id in report.Refused)
             _channel.Cancel(Feeds[id].Consumer);
@@ -228,7 +274,7 @@ internal sealed class Attachment : ILinkReceiver
         // A message that was requeued may be with the client again.
         var offsets = update.State.Held.Select(held => held.Offset).ToHashSet();
         update.Settled.RemoveAll(settled => ((Settlement)settled.Outcome).IsRequeue() && offsets.Contains(settled.Offset));
-        update.WantsOne = WantsOne;
+        update.WantsOne = WantsOne && !WaitsForRoom;
     }
 
     private void Send(QueueUpdate update)

@@ -47,6 +47,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     /// <summary>The feeds whose deliveries went back, in the order in which those had come.</summary>
     private readonly List<Feed> _passedOver = [];
     private (Feed? Feed, long EndMs) _offer;
+
+    /// <summary>The part of the arrivals that counts in the session's <see cref="Outflow"/>.</summary>
+    private long _countedBytes;
     private int _lastConsumerId;
     private ulong _lastTag;
     private int _prefetch;
@@ -188,6 +191,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             early.Feed.Attachment.Renew();
         }
 
+        CountArrivals();
         GrantCredit();
         if (_touched.Count == 0)
             return;
@@ -212,6 +216,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     {
         feed.Forwarded = feed.Granted = default;
         _arrivals.RemoveAll(arrival => arrival.Feed == feed);
+        CountArrivals();
         _needCredit.Add(feed.Consumer);
     }
 
@@ -340,6 +345,14 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         _arrivals.RemoveRange(keptCount, _arrivals.Count - keptCount);
     }
 
+    private void CountArrivals()
+    {
+        var bytes = _arrivals.Count == 0 ? 0 : _arrivals.Sum(static arrival => (long)arrival.Message.Content.Length);
+        if (bytes != _countedBytes)
+            session.Outflow.Count(bytes - _countedBytes);
+        _countedBytes = bytes;
+    }
+
     private void SendGot(Attachment attachment, QueueReport.DeliveredMessage got, QueueReport report)
     {
         channel.DeliverOne(++_lastTag, got.IsRedelivered, new(got.Content), report.ReadyCount);
@@ -373,7 +386,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         var bytes = Math.Clamp(
             Math.Min(Node.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
             1,
-            CreditBytesMax
+            Math.Clamp(session.Outflow.CreditBytes, 1, CreditBytesMax)
         );
         var isBusy = session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs;
         var favoured = isBusy ? null : NextOffer();
@@ -384,13 +397,14 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             {
                 if (favoured is not null && feed != favoured)
                     continue;
+                var getsNoBytes = isBusy || feed.Attachment.WaitsForRoom;
                 var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
                 var count = feed.Forwarded.Count + room;
                 // A delivery alone changes no count, and causes no update while enough bytes are left.
-                if (count == feed.Granted.Count && (isBusy || room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
+                if (count == feed.Granted.Count && (getsNoBytes || room == 0 || 2 * (feed.Granted.Bytes - feed.Forwarded.Bytes) > share))
                     continue;
                 // The leader must know the room of a busy consumer too, because a length limit spares those messages.
-                feed.Granted = (count, isBusy ? feed.Granted.Bytes : feed.Forwarded.Bytes + share);
+                feed.Granted = (count, getsNoBytes ? feed.Granted.Bytes : feed.Forwarded.Bytes + share);
                 feed.Attachment.Grant(consumer.Id, feed.Granted, room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count);
             }
         }

@@ -24,6 +24,7 @@ internal sealed class ChannelPublisher
     /// <summary>The number is that of the confirm, or 0.</summary>
     private readonly Queue<(Publication Publication, ulong Number, int InflowBytes)> _underWay = new();
 
+    private ReplySender? _replies;
     private ulong _lastNumber;
     private long _refusedCount;
     private long _progressMs;
@@ -66,7 +67,10 @@ internal sealed class ChannelPublisher
             Send(routed, (_session.Inflow.Budget, bytes), inflowBytes: bytes);
         }
 
-        Node.Quotas.ChargeProduced(_session.Client, (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count));
+        Node.Quotas.ChargeProduced(
+            _session.Client,
+            (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count + (routed.Replies?.Count ?? 0))
+        );
     }
 
     /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
@@ -221,8 +225,8 @@ internal sealed class ChannelPublisher
         _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inflowBytes));
         foreach (var queue in routed.Queues)
             _session.Gateway.Writers.Write(queue, publication);
-        for (var i = 0; i < routed.Replies?.Count; i++)
-            _ = ReplyAsync(routed.Replies[i], publication);
+        if (routed.Replies is { } addresses)
+            (_replies ??= new(_session)).Send(addresses, publication);
         if (routed is { Queues.Count: 0, Replies: null })
         {
             Node.Metrics?.Unroutable.Add(1);
@@ -231,13 +235,6 @@ internal sealed class ChannelPublisher
         }
 
         publication.EndPart(isTaken: routed is not { IsDenied: true, Queues: [] });
-    }
-
-    private async Task ReplyAsync(ReplyAddress address, Publication publication)
-    {
-        publication.BeginPart();
-        await ReplyConsumer.SendAsync(address, publication.Message.Bytes, _session);
-        publication.EndPart(isTaken: true);
     }
 
     /// <summary>All messages of a batch share one turn of the strand.</summary>

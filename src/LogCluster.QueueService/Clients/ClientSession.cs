@@ -37,6 +37,7 @@ internal class ClientSession
         Rights = new(Node, connection.Caller);
         _hostRights = new(gateway, connection.Caller);
         Inflow = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
+        Outflow = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
     }
 
@@ -59,6 +60,8 @@ internal class ClientSession
     public SessionRights Rights { get; }
 
     public Inflow Inflow { get; }
+
+    public Outflow Outflow { get; }
 
     public AmqpContext Node => Gateway.Node;
 
@@ -88,6 +91,13 @@ internal class ClientSession
     public void BeginTurn() => _usage = Node.Quotas.BeginWork(Client);
 
     public void EndTurn() => _usage?.ChargeTime();
+
+    /// <summary>Call it after the last turn that has work.</summary>
+    public void Stop()
+    {
+        Alarm.Stop();
+        Outflow.Close();
+    }
 
     /// <summary>Deletes the queues that it has exclusively, because its connection has ended.</summary>
     public async Task DeleteExclusiveQueuesAsync()

@@ -141,9 +141,10 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         _session.Alarm.WakeBy(_consumers.DueMs);
         _session.Waits.Check();
         _session.Inflow.Flush();
+        _session.Outflow.Flush(unsentBytes: 0);
         _session.EndTurn();
         if (_hasEnded)
-            _session.Alarm.Stop();
+            _session.Stop();
     }
 
     void IStrandOwner.OnFailure(Exception failure)

@@ -11,7 +11,7 @@ internal interface IChannel
     /// <summary>It is about to close with an error.</summary>
     bool HasFailed { get; }
 
-    /// <summary>The client's output buffer is full, so the service drops messages that have no flow control.</summary>
+    /// <summary>The client's output buffer is full, so the service holds back messages that have no credit.</summary>
     bool IsOutputFull { get; }
 
     /// <summary>Has publisher and consumers flushed at the end of this turn.</summary>

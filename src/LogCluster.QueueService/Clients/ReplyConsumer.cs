@@ -1,14 +1,20 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// RabbitMQ's direct reply-to: a consumer without a queue. Its address names its node and a random id, and knowing that address is the
-/// right to reply. Nothing is stored, so a reply to a client that is gone or does not read is dropped.
+/// right to reply. Nothing is stored, so a reply to a client that is gone is dropped.
+/// <para>
+/// The replies to a busy client wait in memory, as in a temporary queue. Beyond the client's share the response to each sender waits too,
+/// which slows that sender. If that takes too long, the client is closed.
+/// </para>
 /// </summary>
 internal sealed class ReplyConsumer : ILinkReceiver
 {
@@ -17,6 +23,14 @@ internal sealed class ReplyConsumer : ILinkReceiver
 
     private const string Prefix = PseudoQueue + ".";
 
+    /// <summary>Well below the timeout of the sender's call, after which it would go on.</summary>
+    private const int SlowMsMax = 5_000;
+
+    private const int CheckIntervalMs = 100;
+
+    private readonly Queue<AmqpMessage> _buffered = new();
+    private readonly Queue<(Incoming Call, long EndMs)> _slowed = new();
+    private readonly MemoryCharge _memory;
     private readonly ChannelConsumers _consumers;
     private readonly ClientSession _session;
     private readonly Uuid _id;
@@ -27,6 +41,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
         Tag = tag;
         _consumers = consumers;
         _session = session;
+        _memory = new(session.ShareOf(session.Node.Budgets.AmqpTemporary));
 #pragma warning disable RS0030 // The address is a secret, so the ids that other clients see must not predict it.
         _id = Uuid.Read(RandomNumberGenerator.GetBytes(Uuid.SizeBytes));
 #pragma warning restore RS0030
@@ -37,6 +52,12 @@ internal sealed class ReplyConsumer : ILinkReceiver
     public string Tag { get; }
 
     public string Address { get; }
+
+    /// <summary>Replies wait, so it must be flushed in each turn.</summary>
+    public bool HasWork => _buffered.Count > 0;
+
+    /// <summary>It may hold as much as it leaves free, so one client that is stuck does not crowd out the others.</summary>
+    private bool IsWithinShare => _memory.Bytes <= _memory.Budget.FreeBytes;
 
     /// <summary>Null for any text that is no address.</summary>
     public static ReplyAddress? TryParse(string text) =>
@@ -59,27 +80,76 @@ internal sealed class ReplyConsumer : ILinkReceiver
         return from.Node.IsLive(to.Node) && await from.Gateway.Links.CallAsync<QueueCounts>(to.Node, reply) is { Consumers: > 0 };
     }
 
+    /// <summary>
+    /// Passes on the replies that the client has room for. Throws <see cref="AmqpException"/> if a sender has waited too long.
+    /// </summary>
+    public void Flush()
+    {
+        while (_buffered.TryPeek(out var next) && TryDeliver(next))
+        {
+            _buffered.Dequeue();
+            _memory.Set(_memory.Bytes - next.MemoryBytes);
+        }
+
+        // The slowed calls are those of the last replies in the buffer.
+        while (_slowed.Count > (IsWithinShare ? 0 : _buffered.Count))
+            Respond(_slowed.Dequeue().Call, exists: true);
+        var monotonicMs = _session.Node.MonotonicMs;
+        if (_slowed.TryPeek(out var oldest) && oldest.EndMs <= monotonicMs)
+        {
+            End();
+            throw new AmqpException(ReplyCode.ResourceError, "the client does not read its direct replies");
+        }
+
+        // Memory that other connections release causes no turn.
+        if (HasWork)
+            _session.Alarm.WakeBy(monotonicMs + CheckIntervalMs);
+    }
+
+    /// <summary>Drops the replies that wait.</summary>
     public void End()
     {
         _hasEnded = true;
         _session.Gateway.Addresses.Remove(_id);
+        if (HasWork)
+            _session.Node.Metrics?.DroppedReplies.Add(_buffered.Count);
+        _buffered.Clear();
+        _memory.Set(0);
+        while (_slowed.TryDequeue(out var slowed))
+            Respond(slowed.Call, exists: true);
     }
 
-    public void OnMessage(Incoming message) => _session.Strand.Post(() => Deliver(message, (DirectReply)message.Body));
+    public void OnMessage(Incoming message) => _session.Strand.Post(() => Receive(message, (DirectReply)message.Body));
 
     public void OnBreak(NodeId peer, bool isGone) { }
 
-    private void Deliver(Incoming call, DirectReply reply)
+    private void Receive(Incoming call, DirectReply reply)
     {
         var exists = !_hasEnded && reply.VirtualHost == _session.VirtualHost;
-        if (exists && !reply.Content.IsEmpty && !_consumers.IsOutputFull)
+        var message = new AmqpMessage(reply.Content);
+        if (!exists || reply.Content.IsEmpty || (!HasWork && TryDeliver(message)))
         {
-            _consumers.Deliver(Tag, isRedelivered: false, new(reply.Content));
-            _consumers.Charge(1, reply.Content.Length);
+            Respond(call, exists);
+            return;
         }
 
-        _session.Gateway.Links.Respond(call, new QueueCounts { Consumers = exists ? 1 : 0 });
+        _buffered.Enqueue(message);
+        _memory.Set(_memory.Bytes + message.MemoryBytes);
+        _slowed.Enqueue((call, _session.Node.MonotonicMs + SlowMsMax));
+        _consumers.Post(Flush);
     }
+
+    private bool TryDeliver(AmqpMessage message)
+    {
+        if (_consumers.IsOutputFull || !_session.Outflow.TryAddToOutput(message.Bytes.Length))
+            return false;
+        _consumers.Deliver(Tag, isRedelivered: false, message);
+        _consumers.Charge(1, message.Bytes.Length);
+        return true;
+    }
+
+    private void Respond(Incoming call, bool exists) =>
+        _session.Gateway.Links.Respond(call, new QueueCounts { Consumers = exists ? 1 : 0 });
 }
 
 internal sealed record ReplyAddress(NodeId Node, Uuid Id);

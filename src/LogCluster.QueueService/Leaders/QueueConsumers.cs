@@ -52,6 +52,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>The channels whose settlements are not being stored yet.</summary>
     public HashSet<AttachedChannel> Unstored { get; } = [];
 
+    /// <summary>Says whether a node has one of the channels.</summary>
+    public Func<NodeId, bool> HasChannelOn => field ??= peer => _channels.Values.Any(channel => channel.Node == peer);
+
     /// <summary>False if the update is out of date.</summary>
     public bool TryUpdate(NodeId from, QueueUpdate update)
     {
@@ -188,6 +191,13 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
 
         _reports.Clear();
+    }
+
+    /// <summary>Sends the reports if the last one is full.</summary>
+    public void SendLargeReports(NodeLinks links)
+    {
+        if (_reports is [.., var (channel, report)] && channel.Open.Report != report)
+            SendReports(links);
     }
 
     private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)

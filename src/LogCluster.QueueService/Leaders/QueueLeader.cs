@@ -308,8 +308,11 @@ internal sealed class QueueLeader
 
     private async ValueTask DispatchAsync()
     {
-        for (var round = 0; IsOpen && _consumers.Dispatch(); round++)
+        for (var round = 0; ; round++)
         {
+            await _links.WaitForRoomAsync(_consumers.HasChannelOn);
+            if (!IsOpen || !_consumers.Dispatch())
+                return;
             _consumers.SendReports(_links);
             if (round > 0)
                 await Task.Yield();
@@ -374,9 +377,14 @@ internal sealed class QueueLeader
                 _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;
             case QueueUpdate get:
+                await _links.WaitForRoomAsync(peer => peer == request.From);
+                if (!IsOpen)
+                    return false;
                 var outcome = _consumers.TryGet(get);
                 for (; outcome == GetOutcome.MustReadOn && IsOpen; outcome = _consumers.TryGet(get))
                     await Task.Yield();
+                // The messages for many requests must not gather until the end of the turn.
+                _consumers.SendLargeReports(_links);
                 return outcome == GetOutcome.Answered;
             default:
                 var room = _store.Drive(window =>

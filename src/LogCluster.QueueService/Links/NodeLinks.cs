@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Runtime;
@@ -35,6 +36,16 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         using var deadline = node.Time.CreateTimer(_ => Complete(id, null), null, CallTimeout, Timeout.InfiniteTimeSpan);
         Post(to, id, request);
         return await response.Task as TResponse;
+    }
+
+    /// <summary>
+    /// Completes when none of the links to these nodes is backed up. The caller sends its bodies without another wait, so that the copies
+    /// for many queues and consumers never exist at once. The wait ends with a break, too.
+    /// </summary>
+    public async ValueTask WaitForRoomAsync(Func<NodeId, bool> isReceiver)
+    {
+        while (FindBackedUp(isReceiver) is { } backlog)
+            await backlog.AcquireAsync(0);
     }
 
     /// <param name="response">Null has the caller try again.</param>
@@ -97,6 +108,20 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     {
         EndCalls(called => called == peer);
         receiver.OnBreak(peer, isGone);
+    }
+
+    private MemoryBudget? FindBackedUp(Func<NodeId, bool> isReceiver)
+    {
+        lock (_lock)
+        {
+            foreach (var (id, peer) in _peers)
+            {
+                if (peer.Backlog.UsedBytes > peer.Backlog.LimitBytes && isReceiver(id))
+                    return peer.Backlog;
+            }
+        }
+
+        return null;
     }
 
     private void EndCalls(Func<NodeId, bool> isLost)

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
@@ -24,7 +25,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private readonly Lock _sending = new();
     private readonly Lock _receiving = new();
 
-    /// <summary>Credit, and the budgets of those who wait for a response, limit its size.</summary>
+    /// <summary>Those who send bodies look at <see cref="Backlog"/> first, or have their memory from a budget.</summary>
     private readonly Queue<LinkFrame.Entry> _waiting = new();
 
     private readonly long _ownEpoch = node.Image.Brokers.GetValueOrDefault(node.Self)?.Epoch ?? 0;
@@ -43,6 +44,9 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// <summary>The peer has stated its version at that registration, which release 0.9.0 does not.</summary>
     private volatile bool _statesVersion;
 
+    /// <summary>Counts the encoded messages that wait for a frame.</summary>
+    public MemoryBudget Backlog { get; } = new("link", Knob.Of(4 << 20, min: 16 << 10, name: "LinkBacklogBytes"));
+
     /// <summary>False until a message for the peer has made this node ask.</summary>
     public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
 
@@ -56,6 +60,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
 
     public void Send(LinkFrame.Entry entry)
     {
+        Backlog.Charge(entry.Body.Length);
         lock (_sending)
             _waiting.Enqueue(entry);
         Start();
@@ -119,7 +124,11 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         {
             _isRunning = (_waiting.Count > 0 || OwesNotice) && !node.IsStopped;
             if (!_isRunning)
+            {
+                DropWaiting();
                 return null;
+            }
+
             var frame = new LinkFrame
             {
                 Sender = node.Self.Value,
@@ -127,8 +136,10 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
                 Generation = _generation,
                 Sequence = _sequence++,
             };
-            for (var bytes = 0; bytes < LinkFrameBytes && _waiting.Count > 0; bytes += frame.Entries[^1].Body.Length)
+            var bytes = 0;
+            for (; bytes < LinkFrameBytes && _waiting.Count > 0; bytes += frame.Entries[^1].Body.Length)
                 frame.Entries.Add(_waiting.Dequeue());
+            Backlog.Release(bytes);
             return frame;
         }
     }
@@ -177,11 +188,17 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         return false;
     }
 
+    private void DropWaiting()
+    {
+        while (_waiting.TryDequeue(out var entry))
+            Backlog.Release(entry.Body.Length);
+    }
+
     private void Break(bool isGone)
     {
         lock (_sending)
         {
-            _waiting.Clear();
+            DropWaiting();
             _generation++;
             _sequence = 0;
             // Under the lock, or the peer could react to the new stream before this node has reacted to the break.

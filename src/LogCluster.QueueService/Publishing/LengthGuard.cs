@@ -13,6 +13,7 @@ namespace LogCluster.QueueService.Publishing;
 internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, NodeLinks links, AmqpContext node)
 {
     private const int RetryPauseMs = 50;
+    private const int MemoryWaitMsMax = 30_000;
 
     /// <summary>Shortens a batch to its first messages that have one fate. False if those are refused.</summary>
     public async ValueTask<bool> AdmitAsync(AmqpQueue queue, List<Publication> batch)
@@ -51,11 +52,23 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, No
         bool Fits(Publication publication) => count > 0 && publication.Message.Body.Length <= bytes;
     }
 
+    /// <summary>
+    /// Each full queue makes its own copy of a message, beyond the budget. So it waits while the copies of others are as large as that
+    /// budget. The wait has an end, because those copies may need this very queue.
+    /// </summary>
+    private async ValueTask WaitForMemoryAsync()
+    {
+        var (budget, endMs) = (node.Budgets.AmqpPublishes, node.MonotonicMs + MemoryWaitMsMax);
+        while (budget.UsedBytes > 2 * budget.LimitBytes && node.MonotonicMs < endMs && !node.IsStopped)
+            await node.PauseAsync(RetryPauseMs);
+    }
+
     /// <summary>The nack waits for the dead letter, which holds the publisher back.</summary>
     private async ValueTask DeadLetterAsync(List<Publication> batch, OnwardRoute route)
     {
         foreach (var refused in batch)
         {
+            await WaitForMemoryAsync();
             var letter = route.Compose(refused.Message, DeathReason.Overflow);
             var (targets, _, pauseMs) = route.Find(letter);
             refused.BeginPart();

@@ -1,4 +1,6 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
@@ -122,6 +124,8 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
         var leader = Queue.LeaderOf(0, Node);
         if (leader == NodeId.None)
             return null;
+        if (leader != Node.Self)
+            await links.WaitForRoomAsync(peer => peer == leader);
         var append = new QueueAppend { Queue = Queue.Id, Contents = batch.ConvertAll(publication => publication.Message.Bytes) };
         return await links.CallAsync<QueueCounts>(leader, append) switch
         {
@@ -140,6 +144,10 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
 internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCopy topology, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
 {
+    /// <summary>A batch is in memory twice while it is under way: as it was built, and in its request.</summary>
+    private const int CopyCount = 2;
+
+    private readonly MemoryBudget _budget = node.Budgets.AmqpBatches.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal);
     private long? _producerId;
     private int _sequence;
 
@@ -170,7 +178,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         if (_producerId is not { } producerId)
             return null;
         _undecided = batch;
-        var error = await SendAsync(topic, producerId, batch);
+        var error = await SendWithinBudgetAsync(topic, producerId, batch);
         if (error == ErrorCode.None)
         {
             _undecided = null;
@@ -189,6 +197,23 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         // One message must not take those of other publishers along.
         batch.RemoveRange(batch.Count / 2, batch.Count - (batch.Count / 2));
         return await TryWriteAsync(batch);
+    }
+
+    /// <summary>A message for many queues is copied for a few of them at a time. Nothing is held between two attempts.</summary>
+    private async Task<ErrorCode> SendWithinBudgetAsync(TopicImage topic, long producerId, List<Publication> batch)
+    {
+        var bytes = CopyCount * batch.Sum(static publication => (long)publication.Message.Bytes.Length);
+        var granting = bytes <= CopyCount * BatchBytesMax ? _budget.TryAcquireOrSpare(bytes) : null;
+        if (granting is null)
+            await (granting = _budget).AcquireAsync(bytes);
+        try
+        {
+            return await SendAsync(topic, producerId, batch);
+        }
+        finally
+        {
+            granting.Release(bytes);
+        }
     }
 
     private async Task<ErrorCode> SendAsync(TopicImage topic, long producerId, List<Publication> batch)

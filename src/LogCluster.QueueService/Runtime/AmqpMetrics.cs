@@ -31,6 +31,9 @@ public sealed class AmqpMetrics(Meter meter)
             "Rejected, expired, surplus and delayed messages that had no queue to go to."
         );
 
+    public Counter<long> DroppedReplies { get; } =
+        meter.CreateCounter<long>("logcluster.amqp.dropped.replies", null, "Direct replies whose client was gone, or did not read them.");
+
     public Counter<long> Refused { get; } =
         FromZero(meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take."));
 

@@ -29,6 +29,7 @@ public sealed class ReferencePageTests
                 "amqp.delivered",
                 "amqp.forwarded",
                 "amqp.dropped",
+                "amqp.dropped.replies",
             ]
         ),
         ("api", ["request.duration", "request.size", "response.size"]),

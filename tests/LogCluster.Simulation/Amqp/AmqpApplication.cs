@@ -70,7 +70,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
         var remains =
             from id in Cluster.Ids
             let budgets = Cluster[id].Budgets!
-            from budget in new[] { budgets.AmqpPublishes, budgets.AmqpTemporary, budgets.AmqpObjects, budgets.Queues }
+            from budget in budgets.All
             where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
             select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
         return Cluster.FindProblem() ?? remains.FirstOrDefault();

@@ -1,5 +1,6 @@
 using LogCluster.Broker;
 using LogCluster.Broker.Parts;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
@@ -271,7 +272,20 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
             await Task.Delay(TimeSpan.FromMilliseconds(5), observer.Time);
         }
 
-        return life.IsAlive && !HasDiskFault;
+        if (!life.IsAlive || HasDiskFault)
+            return false;
+        CheckBudgets(node.Budgets!);
+        return true;
+    }
+
+    /// <summary>
+    /// A stop waits for all requests, so their memory is back. Loaded queues and the topology keep theirs until the process ends.
+    /// </summary>
+    private void CheckBudgets(NodeBudgets budgets)
+    {
+        MemoryBudget[] ofRequests = [budgets.ClientResponses, budgets.ControllerResponses, budgets.InterBroker, budgets.Waiting];
+        if (Array.Find(ofRequests, budget => budget.UsedBytes != 0) is { } leaking)
+            throw world.Fail($"{name} has {leaking.UsedBytes} bytes in its budget for {leaking.Name} after its stop");
     }
 
     /// <summary>Ends the process. With <paramref name="isOrderly"/> the node has already stopped cleanly, so nothing is lost.</summary>

@@ -1,0 +1,138 @@
+using LogCluster.AmqpComparison.Wire;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Simulation.Amqp;
+
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>The simulated network makes no sender wait, so these tests use up the budgets themselves.</summary>
+public sealed class AmqpMemoryTests
+{
+    private const string ReplyQueue = "amq.rabbitmq.reply-to";
+    private const string DroppedReplies = "logcluster.amqp.dropped.replies";
+
+    private static readonly TimeSpan Moment = TimeSpan.FromSeconds(2);
+    private static readonly string Large = new('x', 300_000);
+
+    [Fact]
+    public void Large_deliveries_wait_for_memory_in_their_queue_while_small_ones_flow()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async other =>
+        {
+            await other.FillAsync(await other.DeclareAsync("scans"), Large, Large, Large);
+            await other.FillAsync(await other.DeclareAsync("jobs"), "small");
+            var budget = broker.Node.Budgets!.AmqpDeliveries;
+            budget.Charge(budget.LimitBytes);
+            var first = await broker.OpenAmqpAsync();
+            AmqpChannel[] workers = [first, await first.Client.OpenAsync()];
+            foreach (var worker in workers)
+                await worker.ConsumeAsync("scans", prefetch: 1);
+            var getting = (await broker.OpenAmqpAsync()).GetAsync("scans");
+            await broker.Delay(Moment);
+            Assert.Equal(3, await other.CountAsync("scans"));
+            await other.ConsumeAsync("jobs");
+            Assert.Equal("small", (await other.NextAsync())["body"]);
+            budget.Release(budget.LimitBytes);
+            foreach (var delivery in new[] { await workers[0].NextAsync(), await workers[1].NextAsync(), (await getting)! })
+                Assert.Equal((Large.Length, false), (delivery.Content!.Body.Length, delivery.Has("redelivered")));
+            await broker.Delay(Moment);
+            Assert.Equal(0, budget.UsedBytes);
+        });
+    }
+
+    [Fact]
+    public void A_client_that_leaves_while_it_waits_for_memory_leaves_nothing_in_the_budget()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async worker =>
+        {
+            await worker.FillAsync(await worker.DeclareAsync("scans"), Large);
+            var budget = broker.Node.Budgets!.AmqpDeliveries;
+            budget.Charge(budget.LimitBytes);
+            await worker.ConsumeAsync("scans");
+            await broker.Delay(Moment);
+            Assert.True(budget.IsExhausted);
+            worker.Client.Dispose();
+            await broker.Delay(Moment);
+            Assert.Equal((budget.LimitBytes, false), (budget.UsedBytes, budget.IsExhausted));
+        });
+    }
+
+    [Fact]
+    public void The_copies_of_a_large_message_wait_for_memory_while_small_ones_flow()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareExchangeAsync("all", "fanout");
+            foreach (var queue in (string[])["a", "b"])
+                await channel.BindAsync(await channel.DeclareAsync(queue), "all");
+            var budget = broker.Node.Budgets!.AmqpBatches;
+            budget.Charge(budget.LimitBytes);
+            var confirm = channel.PublishAsync("all", "", Large);
+            await broker.Delay(Moment);
+            var other = await broker.OpenAmqpAsync();
+            await other.FillAsync(await other.DeclareAsync("jobs"), "small");
+            Assert.False(confirm.IsCompleted);
+            budget.Release(budget.LimitBytes);
+            Assert.True(await confirm);
+            Assert.Equal(0, budget.UsedBytes + budget.Spare!.UsedBytes);
+        });
+    }
+
+    [Fact]
+    public void Replies_keep_their_order_and_forged_addresses_get_no_copy()
+    {
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, AmqpNodes.Listener);
+        broker.RunAmqp(async server =>
+        {
+            var client = await broker.OpenAmqpAsync();
+            var address = await AskAsync(client, server);
+            var forged = Enumerable.Range(0, 20).Select(seed => $"{address[..address.LastIndexOf('.')]}.{Uuid.Random(new Random(seed))}");
+            var headers = new Table { ["CC"] = forged.Append(address).ToArray<object>() };
+            _ = server.PublishAsync("", forged.First(), "first", new() { ["headers"] = headers });
+            await server.FillAsync(address, "second");
+            Assert.Equal(("first", "second"), ((await client.NextAsync())["body"], (await client.NextAsync())["body"]));
+            Assert.Equal((20, 0), (meters.Read(DroppedReplies), broker.Node.Budgets!.AmqpPublishes.UsedBytes));
+        });
+    }
+
+    [Fact]
+    public void Replies_wait_within_the_share_then_slow_their_sender_and_then_close_their_receiver()
+    {
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, AmqpNodes.Listener);
+        broker.RunAmqp(async server =>
+        {
+            var client = await broker.OpenAmqpAsync();
+            var address = await AskAsync(client, server);
+            var (output, buffer) = (broker.Node.Budgets!.AmqpDeliveries, broker.Node.Budgets.AmqpTemporary);
+            output.Charge(output.LimitBytes);
+            await server.FillAsync(address, Large, "second");
+            Assert.Null(await client.NextAsync(10 * Moment));
+            output.Release(output.LimitBytes);
+            Assert.Equal(Large.Length, (await client.NextAsync()).Content!.Body.Length);
+            Assert.Equal("second", (await client.NextAsync())["body"]);
+
+            output.Charge(output.LimitBytes);
+            await server.FillAsync(address, Large);
+            buffer.Charge(buffer.LimitBytes);
+            var confirm = server.PublishAsync("", address, "slowed");
+            await broker.Delay(Moment);
+            Assert.False(confirm.IsCompleted);
+            Assert.Equal(506, await client.ReplyAsync().RefusalAsync());
+            Assert.True(await confirm);
+            Assert.Equal((2, buffer.LimitBytes), (meters.Read(DroppedReplies), buffer.UsedBytes));
+        });
+    }
+
+    /// <summary>Returns the reply address of the client, as the server sees it.</summary>
+    private static async Task<string> AskAsync(AmqpChannel client, AmqpChannel server)
+    {
+        await client.ConsumeAsync(ReplyQueue, noAck: true);
+        await client.PublishAsync("", await server.DeclareAsync("rpc"), "", new() { ["reply-to"] = ReplyQueue });
+        return (await server.GetAsync("rpc", noAck: true))!["reply-to"];
+    }
+}
