@@ -85,6 +85,8 @@ public static class EventIds
     public const int DirectoryMissing = 3025;
     public const int RetentionDeleted = 3030;
     public const int RecordsRemoved = 3031;
+    public const int FinishedRemovedEarly = 3032;
+    public const int QueueCleaningFailed = 3033;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

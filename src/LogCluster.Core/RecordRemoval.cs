@@ -1,6 +1,8 @@
 namespace LogCluster.Core;
 
-/// <summary>Records that a log has removed on purpose: all from one offset to below another, or with compaction some of them.</summary>
+/// <summary>
+/// Records that a log has removed on purpose: all from one offset to below another, or with compaction or in a queue some of them.
+/// </summary>
 /// <param name="WallClockMs">When the node noticed it, within about a second.</param>
 public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long EndOffset, long WallClockMs = 0)
 {
@@ -13,6 +15,7 @@ public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long End
             RemovalCause.Request => "a client asked for it with DeleteRecords",
             RemovalCause.Leader => "the leader had removed them",
             RemovalCause.Compaction => "compaction keeps only the last record of each key",
+            RemovalCause.Space => "their queue had finished them, and the disk was short of space",
             _ => "the node was done with them",
         };
 }
@@ -26,6 +29,9 @@ public enum RemovalCause
     Leader = 3,
     Compaction = 4,
 
-    /// <summary>An exchange or a share coordinator has trimmed its own log.</summary>
+    /// <summary>A queue, an exchange or a share coordinator has trimmed its own log.</summary>
     Done = 5,
+
+    /// <summary>Finished messages of a queue went before their time, to keep the disk from filling up.</summary>
+    Space = 6,
 }

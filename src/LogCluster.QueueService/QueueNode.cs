@@ -11,6 +11,7 @@ using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService;
@@ -34,6 +35,7 @@ public sealed class QueueNode : ILinkReceiver
     private readonly CoordinatorLeadership _leadership;
     private readonly LeaderTable _leaders;
     private readonly Gateway _gateway;
+    private readonly QueueCleaner _cleaner;
     private volatile bool _isRunning;
     private volatile bool _isDraining;
 
@@ -48,6 +50,7 @@ public sealed class QueueNode : ILinkReceiver
         var topology = new TopologyCopy(node, _links, OnQueueDeleted, OnOptionsChanged);
         _gateway = new(node, topology, _links, new(topology, _links, node));
         _leaders = new(topology, _provisioner, _gateway.Writers, _links, node);
+        _cleaner = new(topology, node);
     }
 
     internal AmqpContext Context => _node;
@@ -82,6 +85,7 @@ public sealed class QueueNode : ILinkReceiver
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP leaders", () => RepeatAsync(StartLeadersAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _leaders.WatchAsync));
+        _cleaner.Start();
     }
 
     /// <summary>A log was created that could not be created before.</summary>
@@ -107,8 +111,12 @@ public sealed class QueueNode : ILinkReceiver
         _node.IsStopped = true;
         _leaders.All.ForEach(leader => leader.Stop());
         _links.Stop();
+        _cleaner.Stop();
         return _topologyLeader.StopAsync();
     }
+
+    /// <summary>Completes after <see cref="StopAsync"/>, when nothing here changes a log any more.</summary>
+    public Task WaitUntilStoppedAsync() => _cleaner.WaitUntilStoppedAsync();
 
     void ILinkReceiver.OnMessage(Incoming message)
     {

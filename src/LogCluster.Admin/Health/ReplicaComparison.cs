@@ -11,6 +11,9 @@ namespace LogCluster.Admin.Health;
 /// </summary>
 public sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, bool isCompacted)
 {
+    /// <summary>The topic belongs to an AMQP queue, so a replica that was short of space may have no record left.</summary>
+    public bool IsOfQueue { get; init; }
+
     /// <summary>Batches or records that more than one replica has.</summary>
     public long ComparedCount { get; private set; }
 
@@ -28,7 +31,7 @@ public sealed class ReplicaComparison(Cluster cluster, PartitionPlace place, boo
         {
             var starts = await Task.WhenAll(replicas.Select(replica => replica.BeginAsync(startOffset)));
             Range = new ComparedRange([.. replicas.Zip(starts, (replica, start) => (replica.Broker, start))], startOffset, endOffset);
-            if (Range.Fault is { } fault)
+            if (Range.Fault is { } fault && !IsOfQueue)
                 return fault;
             foreach (var replica in replicas)
                 replica.SkipTo(Range.From);

@@ -87,6 +87,8 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
         return _built?.StopAsync() ?? Task.CompletedTask;
     }
 
+    public Task StopAsync() => _built?.WaitUntilStoppedAsync() ?? Task.CompletedTask;
+
     public void Dispose()
     {
         lock (_lock)

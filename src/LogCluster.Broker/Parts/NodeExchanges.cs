@@ -19,6 +19,7 @@ internal sealed class NodeExchanges : INodePart, IDisposable
             node.Runtime,
             node.Replication,
             node.Live,
+            node.Partitions.Directories,
             Producer,
             new(node.Partitions, _router),
             node.Probe.Exchanges

@@ -79,6 +79,12 @@ internal sealed class ShareProgression
                 HasPriorities = HasPriorities,
                 SuspectOffset = suspects.Concat(live.Select(span => span.First)).FirstOrDefault(ShareState.NoOffset),
                 IsLoaded = _state.LeaderEpoch >= 0,
+                Done =
+                [
+                    .. _known
+                        .All.Where(range => range.IsDone)
+                        .Select(range => new QueueOutline.DoneSpan { First = range.First, End = range.Last + 1 }),
+                ],
             }
         );
         return notes;

@@ -13,6 +13,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Rules;
+using LogCluster.Storage.Directories;
 
 namespace LogCluster.Messaging.Exchanges;
 
@@ -80,6 +81,7 @@ public sealed record ExchangeServices(
     NodeRuntime Runtime,
     NodeReplication Replication,
     LiveConfig Live,
+    LogDirectorySet Directories,
     InternalProducer Producer,
     InternalConsumer Consumer,
     ExchangeRules Rules

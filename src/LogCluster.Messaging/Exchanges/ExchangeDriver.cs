@@ -7,7 +7,6 @@ using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
-using LogCluster.Storage.Directories;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Messaging.Exchanges;
@@ -16,7 +15,7 @@ namespace LogCluster.Messaging.Exchanges;
 /// Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. An idle exchange sleeps until
 /// a record comes, or a message or retention is due. After a while it writes its memtables, to free their memory. Thread-safe.
 /// </summary>
-public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, LogDirectorySet directories, ExchangeServices services)
+public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services)
 {
     /// <summary>Messages with shorter delays leave from memory, without being written as tables.</summary>
     private static readonly TimeSpan FreeMemoryAfter = TimeSpan.FromSeconds(30);
@@ -52,7 +51,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
 
     /// <summary>True a few megabytes before producers are refused. Retention then waits for no interval.</summary>
-    private bool IsDiskFull => !directories.Of(partition.Log).HasFreeSpace;
+    private bool IsDiskFull => !services.Directories.Of(partition.Log).HasFreeSpace;
 
     private bool IsLeading => !_watch.IsClosed && partition.Producing.CanAppendAs(epoch);
 
@@ -138,7 +137,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private TimeSpan RunTurn(Exchange exchange)
     {
         var isFull = IsDiskFull;
-        var cleanInterval = isFull ? Tick : services.Config.LogRetentionCheckInterval;
+        var cleanInterval = isFull || ExchangeRetention.EndsEarly(partition, services) ? Tick : services.Config.LogRetentionCheckInterval;
         if (services.Time.GetElapsedTime(_cleanedAt) >= cleanInterval)
         {
             _cleanedAt = services.Time.GetTimestamp();
@@ -148,7 +147,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         var idleTime = services.Time.GetElapsedTime(_workedAt);
         if (!isFull && idleTime >= FreeMemoryAfter)
             exchange.Store.FreeMemory();
-        var hasWorked = exchange.RunTurn(Instructions, hasSpace: !isFull || directories.Of(partition.Log).Capacity.UsableBytes > 0);
+        var hasWorked = exchange.RunTurn(
+            Instructions,
+            hasSpace: !isFull || services.Directories.Of(partition.Log).Capacity.UsableBytes > 0
+        );
         if (hasWorked || isFull)
         {
             _workedAt = services.Time.GetTimestamp();

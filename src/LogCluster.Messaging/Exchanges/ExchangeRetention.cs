@@ -1,4 +1,6 @@
 using LogCluster.Messaging.Store;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
@@ -24,6 +26,15 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     public bool WaitsForReading => partition.Log.View.EndOffsetOf(0) > state.Position && FirstRetainedOffset > state.Position;
 
     private long FirstRetainedOffset => FirstRetainedOffsetOf(partition, services);
+
+    /// <summary>
+    /// The topic belongs to a delayed exchange of AMQP, and its disk is short of space. Nobody has chosen its retention, so that ends now
+    /// for all sealed segments.
+    /// </summary>
+    public static bool EndsEarly(Partition partition, ExchangeServices services) =>
+        QueueResources.QueueIdOf(ConfigResource.Topic(partition.TopicPartition.Topic), services.Replication.Image) is not null
+        && partition.Log.SegmentCount > 1
+        && services.Directories.Of(partition.Log).IsShortOfSpace;
 
     /// <summary>Deletes what the last replicated commit does not need, for an exchange that cannot run turns.</summary>
     /// <param name="findNeededOffset">Mostly <see cref="FindNeededOffset"/>. It is called only if some records are old enough.</param>
@@ -85,8 +96,12 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
         _purgedBytes = 0;
     }
 
-    private static long FirstRetainedOffsetOf(Partition partition, ExchangeServices services) =>
-        partition.Log.Retention.FirstRetainedOffset(partition.HighWatermark.Current, services.Runtime.WallClockMs);
+    private static long FirstRetainedOffsetOf(Partition partition, ExchangeServices services)
+    {
+        var highWatermark = partition.HighWatermark.Current;
+        var offset = partition.Log.Retention.FirstRetainedOffset(highWatermark, services.Runtime.WallClockMs);
+        return EndsEarly(partition, services) ? Math.Max(offset, Math.Min(partition.Log.View.ActiveBaseOffset, highWatermark)) : offset;
+    }
 
     private static void DeleteBelow(Partition partition, long offset)
     {

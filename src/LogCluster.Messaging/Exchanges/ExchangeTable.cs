@@ -89,9 +89,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
         if (running is not null && running.Partition == led && running.Epoch == placed!.LeaderEpoch)
             return;
         running?.Close();
-        _drivers = led is null
-            ? _drivers.Remove(id)
-            : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, partitions.Directories, services));
+        _drivers = led is null ? _drivers.Remove(id) : _drivers.SetItem(id, new(led, placed!.LeaderEpoch, services));
         if (led is not null)
             _runs.Add(_drivers[id].RunAsync());
     }

@@ -14,7 +14,8 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
     private readonly Counter<long>? _removals = meter?.CreateCounter<long>(
         "logcluster.log.removals",
         null,
-        "Times that a replica removed records: by time, size, request, leader or compaction, or because the node was done with them."
+        "Times that a replica removed records: by time, size, request, leader or compaction, because the node was done with them, "
+            + "or to free space from the finished messages of a queue."
     );
 
     /// <summary>Reports what the partition has removed since the last call.</summary>
@@ -26,6 +27,8 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
             // Retention has an event of its own, so that many lines about the routine cannot crowd it out.
             if (removal.Cause is RemovalCause.Time or RemovalCause.Size)
                 LogRetentionDeleted(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
+            else if (removal.Cause == RemovalCause.Space)
+                LogFinishedRemovedEarly(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1);
             else
                 LogRecordsRemoved(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
         }
@@ -44,4 +47,12 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
         Message = "Removed records of {Partition} from offset {Offset} to {LastOffset}: {Reason}"
     )]
     private partial void LogRecordsRemoved(TopicPartition partition, long offset, long lastOffset, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.FinishedRemovedEarly,
+        Level = LogLevel.Warning,
+        Message = "The disk is short of space, so the finished messages of {Partition} from offset {Offset} to {LastOffset} were removed "
+            + "before amqp.keep.ms. Kafka's clients can no longer read them"
+    )]
+    private partial void LogFinishedRemovedEarly(TopicPartition partition, long offset, long lastOffset);
 }

@@ -47,6 +47,13 @@ public static partial class AmqpEvents
     public static partial void LogAmqpMessagesRefused(this ILogger logger, string resource, int count, string reason);
 
     [LoggerMessage(
+        EventId = EventIds.QueueCleaningFailed,
+        Level = LogLevel.Error,
+        Message = "The finished messages of {Partition} cannot be removed now: {Reason}"
+    )]
+    public static partial void LogQueueCleaningFailed(this ILogger logger, TopicPartition partition, string reason);
+
+    [LoggerMessage(
         EventId = EventIds.AmqpForwardingWaits,
         Level = LogLevel.Warning,
         Message = "Dead letters or delayed messages wait in {Resource}: {Reason}"

@@ -26,6 +26,9 @@ public record AmqpRules
     /// <summary>A delayed message waits in its delay queue for the last moments of its delay.</summary>
     public bool WaitsForDueTime { get; init; } = true;
 
+    /// <summary>A replica that frees its disk keeps each message that is not finished.</summary>
+    public bool RemovesOnlyFinished { get; init; } = true;
+
     /// <summary>A new leader sends the dead letters again that were on their way.</summary>
     public bool RepeatsDeadLetters { get; init; } = true;
 

@@ -109,11 +109,14 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         _watch = share.Source.HighWatermark.Register(share.Source.HighWatermark.Current + 1, this);
     }
 
-    /// <summary>Deletes the records that are done, and that Kafka's clients have had their time to read.</summary>
+    /// <summary>
+    /// Deletes the first records if they are done, and Kafka's clients have had their time to read them. The <see cref="QueueCleaner"/>
+    /// removes the others.
+    /// </summary>
     private void Trim()
     {
         var keepMs = node.Config.AmqpKeepMs;
-        _trimAtMs = node.MonotonicMs + (keepMs < 0 ? 300_000 : Math.Clamp(keepMs / 4, 1_000, 300_000));
+        _trimAtMs = node.MonotonicMs + QueueCleaner.TrimIntervalMs(keepMs);
         var doneBelow = share.StoredStartOffset;
         if (keepMs < 0 || doneBelow <= Log.LogStartOffset)
             return;

@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Compaction;
 /// </summary>
 /// <param name="producers">The active producers by id.</param>
 internal sealed class BatchCompactor(
-    LatestOffsets latest,
+    ICompactionRule rule,
     IReadOnlyDictionary<long, ProducerState> producers,
     long deleteRetentionMs,
     long wallClockMs
@@ -19,7 +19,7 @@ internal sealed class BatchCompactor(
 
     /// <summary>The batch as it remains; empty when it goes. Valid until the next call.</summary>
     /// <param name="isObsolete">No record of the batch counts: its transaction was aborted, or for a marker, is empty.</param>
-    /// <param name="mustStay">Keeps the batch without records: it is the last one of its producer, or of the segment.</param>
+    /// <param name="mustStay">Keeps the batch without records: see <see cref="MustStay"/>, or it is the last one of the segment.</param>
     public ReadOnlyMemory<byte> Compact(ReadOnlyMemory<byte> batch, in RecordBatchView view, bool isObsolete, bool mustStay)
     {
         var header = view.Header;
@@ -30,7 +30,7 @@ internal sealed class BatchCompactor(
         // An empty marker would not tell the epoch of its producer.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));
         // A tombstone whose key was not read yet has removed no older value, so its time must not begin (KAFKA-4529).
-        var mayGetHorizon = !header.IsControl && lacksHorizon && header.LastOffset < latest.EndOffset;
+        var mayGetHorizon = !header.IsControl && lacksHorizon && header.LastOffset < rule.EndOffset;
         var retained = 0;
         using (var records = new RecordReader(view))
         {
@@ -52,11 +52,14 @@ internal sealed class BatchCompactor(
         return retained == header.RecordCount && !needsHorizon ? batch : Rebuild(view, dropsAll, isOver, needsHorizon);
     }
 
+    /// <summary>True for a batch that has to stay, if need be without records.</summary>
+    public bool MustStay(in RecordBatchHeader batch) => IsNewestOfProducer(batch) || rule.KeepsHeader(batch);
+
     /// <summary>
     /// True for the last batch of a producer, which has to stay, because the next leader needs its epoch and sequence. A producer without a
     /// batch in its epoch has a marker that began it.
     /// </summary>
-    public bool IsNewestOfProducer(in RecordBatchHeader batch) =>
+    private bool IsNewestOfProducer(in RecordBatchHeader batch) =>
         batch.HasProducerId
         && producers.TryGetValue(batch.ProducerId, out var producer)
         && (
@@ -71,13 +74,7 @@ internal sealed class BatchCompactor(
         return batch.IsControl ? !(isObsolete && isOver) : !isObsolete && Remains(record, isOver);
     }
 
-    /// <summary>
-    /// The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was
-    /// compacted.
-    /// </summary>
-    private bool Remains(in RecordView record, bool isOver) =>
-        record.Offset >= latest.EndOffset
-        || (!record.Key.IsNull && record.Offset >= latest.OffsetOf(record.Key.Span) && (!record.Value.IsNull || !isOver));
+    private bool Remains(in RecordView record, bool isOver) => record.Offset >= rule.EndOffset || rule.Keeps(record, isOver);
 
     private ReadOnlyMemory<byte> Rebuild(in RecordBatchView view, bool dropsAll, bool isOver, bool needsHorizon)
     {

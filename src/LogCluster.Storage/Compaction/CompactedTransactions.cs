@@ -12,16 +12,30 @@ internal sealed class CompactedTransactions
     private readonly Queue<AbortedTransaction> _expected;
     private readonly Dictionary<long, Ongoing> _aborting = [];
     private readonly HashSet<long> _committing = [];
+    private Dictionary<long, AbortedTransaction>? _byMarker;
 
-    /// <param name="aborted">All aborted transactions of the log.</param>
+    /// <param name="aborted">All aborted transactions of the log, unless it <see cref="IsPartial"/>.</param>
     public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) =>
         _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));
+
+    /// <summary>
+    /// The compaction skips segments, so it cannot know whether a transaction has batches left. No batch is obsolete then, and each entry
+    /// of the transaction index stays.
+    /// </summary>
+    public bool IsPartial { get; init; }
 
     /// <summary>Takes the next batch. True for records of an aborted transaction, and for the marker of one without batches.</summary>
     /// <param name="aborted">The entry that the transaction index needs for this batch, if any.</param>
     public bool IsObsolete(in RecordBatchView batch, out AbortedTransaction? aborted)
     {
         aborted = null;
+        if (IsPartial)
+        {
+            _byMarker ??= _expected.ToDictionary(transaction => transaction.LastOffset);
+            aborted = _byMarker.TryGetValue(batch.Header.LastOffset, out var entry) ? entry : null;
+            return false;
+        }
+
         return batch.Header.IsControl ? EndsEmpty(batch, out aborted) : IsAborted(batch.Header);
     }
 

@@ -10,7 +10,7 @@ namespace LogCluster.Storage.Compaction;
 /// <param name="recordsMax">
 /// The part of the log has no more, so a small one needs little memory. A table that grew would need twice as much for a moment.
 /// </param>
-internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax) : IDisposable
+internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax) : ICompactionRule, IDisposable
 {
     private const int CapacityMin = 1 << 10;
 
@@ -43,6 +43,13 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
 
     /// <summary>Returns the latest offset of a key; -1 for a key that has no record in this part of the log.</summary>
     public long OffsetOf(ReadOnlySpan<byte> key) => Find(hash.Compute(key)).NextOffset - 1;
+
+    /// <summary>
+    /// The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was
+    /// compacted.
+    /// </summary>
+    public bool Keeps(in RecordView record, bool isOver) =>
+        !record.Key.IsNull && record.Offset >= OffsetOf(record.Key.Span) && (!record.Value.IsNull || !isOver);
 
     /// <summary>The entry of the key, or the empty one where it belongs.</summary>
     private ref Entry Find(UInt128 key)

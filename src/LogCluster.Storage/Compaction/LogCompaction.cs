@@ -67,7 +67,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     }
 
     /// <summary>The batches of a segment. A damaged one ends the run: a wrong key or offset would remove sound records elsewhere.</summary>
-    private IEnumerable<BatchReader> Read(LogView view, LogSegment segment)
+    internal static IEnumerable<BatchReader> Read(PartitionLog log, LogView view, LogSegment segment, Action<long>? damaged)
     {
         using var checker = new BatchChecker(view, view.IndexOf(segment.BaseOffset), 0, segment.BaseOffset, log.LeaderEpochs);
         while (checker.MoveNext())
@@ -78,11 +78,13 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         if (log.Swaps.Contains(segment))
         {
             segment.OnDamaged();
-            Damaged?.Invoke(offset);
+            damaged?.Invoke(offset);
         }
 
         throw new InvalidDataException($"{segment.Path} is damaged at offset {offset}");
     }
+
+    private IEnumerable<BatchReader> Read(LogView view, LogSegment segment) => Read(log, view, segment, Damaged);
 
     private IEnumerable<int> ReadKeys(LatestOffsets latest, LogView view, LogSegment[] segments, CompactedTransactions transactions)
     {

@@ -53,7 +53,7 @@ internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTran
                 return false;
         }
 
-        return records.Fault == RecordFault.None && !rules.IsNewestOfProducer(batch.Header);
+        return records.Fault == RecordFault.None && !rules.MustStay(batch.Header);
     }
 
     private bool IsRestOf(in RecordBatchView original, in RecordBatchView rest, bool isObsolete)

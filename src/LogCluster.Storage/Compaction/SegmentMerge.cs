@@ -59,7 +59,7 @@ internal sealed class SegmentMerge(
             _merged.Transactions.Add(transaction);
         // The last batch says how far the segment reaches: after a crash in the middle of the replacement that decides which old segments
         // go.
-        var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || compactor.IsNewestOfProducer(view.Header));
+        var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || compactor.MustStay(view.Header));
         Invariant.Check(!isLast || !remaining.IsEmpty);
         _unwritten.Write(remaining.Span);
         if (_unwritten.WrittenCount >= WriteBytes)

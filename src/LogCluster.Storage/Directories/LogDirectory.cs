@@ -22,6 +22,9 @@ public sealed class LogDirectory : IDisposable
     /// <summary>With less free space a directory counts as full: the next appends to its logs would fail.</summary>
     private const long FreeBytesMin = 4 << 20;
 
+    /// <summary>A large disk is not short of space while it has so much, which lasts for several seconds at any rate of writes.</summary>
+    private const long AmpleBytes = 4L << 30;
+
     private readonly WatchedDisk _disk;
     private readonly IDisposable _processLock;
     private readonly CleanShutdown _shutdown;
@@ -165,6 +168,26 @@ public sealed class LogDirectory : IDisposable
             {
                 if (DeviceFault.Is(fault))
                     _disk.Fail(fault);
+                return false;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Less than a quarter of the disk is free, and less than 4 GiB. Data that is only kept as a courtesy should go then. False if the disk
+    /// does not answer.
+    /// </summary>
+    public bool IsShortOfSpace
+    {
+        get
+        {
+            try
+            {
+                var (totalBytes, usableBytes) = Capacity;
+                return usableBytes < Math.Min(totalBytes / 4, AmpleBytes);
+            }
+            catch (IOException)
+            {
                 return false;
             }
         }

@@ -33,8 +33,13 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     /// <summary>Returns the free bytes of the disk without the reserve.</summary>
     public override long GetFreeBytes(string directory) => Math.Max(0, Inner.GetFreeBytes(directory) - ReserveOf(directory));
 
+    /// <summary>The reserve of a disk of this size.</summary>
+    /// <param name="configuredBytes">The value of <c>logcluster.disk.reserved.bytes</c>.</param>
+    public static long ReserveOf(long configuredBytes, long totalBytes) =>
+        configuredBytes >= 0 ? configuredBytes : Math.Min(totalBytes / 20, DefaultBytesMax);
+
     private long ReserveOf(string directory) =>
-        reservedBytes >= 0 ? reservedBytes : Math.Min(Inner.GetTotalBytes(directory) / 20, DefaultBytesMax);
+        reservedBytes >= 0 ? reservedBytes : ReserveOf(reservedBytes, Inner.GetTotalBytes(directory));
 
     /// <summary>Null for a file that may use the whole reserve.</summary>
     private static (string Root, bool IsOfClients)? UseOf(string path)

@@ -61,11 +61,15 @@ internal sealed class SegmentSwaps(LocalLog log)
     /// For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only
     /// truncations of these segments matter.
     /// </param>
-    public bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, int? truncations = null)
+    /// <param name="isByKey">False for a compaction that does not depend on <c>cleanup.policy</c>.</param>
+    public bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, int? truncations = null, bool isByKey = true)
     {
         lock (log.Sync)
         {
-            if (truncations is not null && (truncations != log.Files.Unflushed.Truncations || _isMoving || !log.Config.Compacts))
+            if (
+                truncations is not null
+                && (truncations != log.Files.Unflushed.Truncations || _isMoving || (isByKey && !log.Config.Compacts))
+            )
                 return false;
             var segments = log.View.Segments;
             var at = Array.IndexOf(segments, old[0]);

@@ -18,7 +18,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     private const string OldestCommit = "83ea8892";
 
     /// <summary>The oldest node has no AMQP.</summary>
-    private const string OldestCommitWithAmqp = "3df3dd26";
+    internal const string OldestCommitWithAmqp = "3df3dd26";
 
     private const string Backlog = "backlog";
     private const int BacklogStep = 100;
@@ -138,7 +138,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         AssertNoFailure(cluster);
     }
 
-    private static async Task<string> OldNodeAsync(string commit)
+    internal static async Task<string> OldNodeAsync(string commit)
     {
         var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), commit) { TimeLimit = 3 * Wait.LongPatience };
         return (await build.OutputAsync()).Trim();

@@ -14,7 +14,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     /// <summary>The memory of the exchanges that always exist.</summary>
     private long _standardBytes;
 
-    /// <param name="trims">Queues delete their records as soon as those are done.</param>
+    /// <param name="trims">Queues remove their records as soon as those are done, also behind open ones.</param>
     public static ClusterWorkload CreateCluster(SimulatedWorld world, NodeProbe probe, AmqpWeather weather, bool trims, bool clocksJump)
     {
         var excluded = Enum.GetValues<ClusterFault>()
@@ -26,6 +26,8 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             [.. excluded],
             ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),
             ("amqp.keep.ms", trims ? "0" : "-1"),
+            // Only sealed segments lose the finished messages behind an open one.
+            ("log.roll.ms", trims ? "300" : "604800000"),
             ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
         );
         // A queue reads the log under the lock of its share partition, whose loop would overtake it there.

@@ -22,6 +22,7 @@ public static class AmqpScenario
             ["drops-messages-of-lost-nodes"] = new() { RequeuesForLostNodes = false },
             ["forgets-acknowledgements"] = new() { RepeatsSettlements = false },
             ["ignores-leases"] = new() { WaitsForLeases = false },
+            ["removes-open-messages"] = new() { RemovesOnlyFinished = false },
         };
 
     /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>

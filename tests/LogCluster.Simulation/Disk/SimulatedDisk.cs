@@ -206,6 +206,7 @@ public sealed class SimulatedDisk(int seed = 0, TimeProvider? clock = null) : ID
         {
             Change();
             FindDirectory(Path.GetDirectoryName(path)!).Unlink(Path.GetFileName(path));
+            _usedBytes -= Faults.FreesDeletedFiles && inode is SimulatedDiskFile file ? file.Length : 0;
         }
     }
 

@@ -24,6 +24,9 @@ public sealed class SimulatedDiskFaults
     /// <summary>Space for content. A larger write fails with ENOSPC after the bytes that fit.</summary>
     public long CapacityBytes { get; set; } = UnlimitedBytes;
 
+    /// <summary>A deleted file gives its space back. Without this a full disk stays full until its capacity is raised.</summary>
+    public bool FreesDeletedFiles { get; set; }
+
     /// <summary>A directory on a broken device: each write and flush below it fails with EIO.</summary>
     public string? BrokenDirectory { get; set; }
 

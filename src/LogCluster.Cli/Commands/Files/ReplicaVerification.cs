@@ -11,15 +11,18 @@ namespace LogCluster.Cli.Commands.Files;
 internal static class ReplicaVerification
 {
     private const string PolicyKey = "cleanup.policy";
+    private const string QueueKey = "amqp.queue.id";
 
     public static async Task<int> RunAsync(CommandContext context, string[] topics)
     {
         var selected = topics.Length == 0 ? null : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics));
         var metadata = await context.Cluster.DescribeAsync(null);
         var places = metadata.Topics.Values.SelectMany(topic => topic.Places).Where(place => selected?.Contains(place.Id) ?? true).ToList();
-        var policies = (
-            await context.Admin.Configs.ReadTopicsAsync(places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal), PolicyKey)
-        ).ToDictionary(entry => entry.Topic, entry => entry.Value ?? "", StringComparer.Ordinal);
+        var names = places.Select(place => place.Id.Topic).Distinct(StringComparer.Ordinal);
+        var settings = (await context.Admin.Configs.ReadTopicsAsync(names, PolicyKey, QueueKey)).ToDictionary(
+            entry => (entry.Topic, entry.Key),
+            entry => entry.Value
+        );
         var ids = places.Where(place => place.Info.Leader != NodeId.None).Select(place => place.Id).ToList();
         var starts = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Earliest);
         var ends = await context.Admin.Offsets.FindAsync(ids, OffsetClient.Latest);
@@ -28,9 +31,12 @@ internal static class ReplicaVerification
         {
             foreach (var place in places)
             {
-                var isCompacted = policies.GetValueOrDefault(place.Id.Topic, "").Contains("compact", StringComparison.Ordinal);
+                // Each replica of a queue removes finished messages at its own time, as in compaction.
+                var isOfQueue = settings.GetValueOrDefault((place.Id.Topic, QueueKey), "").Length > 0;
+                var isCompacted =
+                    isOfQueue || settings.GetValueOrDefault((place.Id.Topic, PolicyKey), "").Contains("compact", StringComparison.Ordinal);
                 var (start, end) = (starts.GetValueOrDefault(place.Id).Offset, ends.GetValueOrDefault(place.Id).Offset);
-                var comparison = new ReplicaComparison(context.Cluster, place, isCompacted);
+                var comparison = new ReplicaComparison(context.Cluster, place, isCompacted) { IsOfQueue = isOfQueue };
                 var fault =
                     place.Info.Leader == NodeId.None ? "has no leader" : await comparison.RunAsync(start, end, context.Cancellation);
                 different += fault is null ? 0 : 1;

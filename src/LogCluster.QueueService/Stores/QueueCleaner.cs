@@ -1,0 +1,198 @@
+using System.Runtime.CompilerServices;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Messaging.Queues;
+using LogCluster.Node.Logging;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Compaction;
+using LogCluster.Storage.Disk;
+
+namespace LogCluster.QueueService.Stores;
+
+/// <summary>
+/// Frees the disks of this node from the finished messages of the queues that own their topics. A queue's leader only trims the start of
+/// its log, after <c>amqp.keep.ms</c>. This removes the finished messages behind an open one too. While a disk is short of space it does
+/// not wait for that time, and begins with the largest log.
+/// <para>
+/// Each replica does so by itself, as in compaction, and follows the state that the share coordinator has stored. So it needs no write
+/// and no leader, and the logs of the replicas may differ in their finished messages. Started and stopped once.
+/// </para>
+/// </summary>
+internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
+{
+    private const int IntervalMs = 1_000;
+    private const int PauseMsMax = 30_000;
+
+    /// <summary>It rests so many times as long as it has worked without freeing anything.</summary>
+    private const int RestFactor = 10;
+
+    private readonly OffsetMonitor _stop = new(node.Time);
+    private readonly ConditionalWeakTable<Partition, FinishedCompaction> _compactions = [];
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Bytes to read before other tasks get the thread.</summary>
+    private static int StepBytes => Knob.Of(1 << 20);
+
+    /// <summary>How often to look for finished messages that have had their time.</summary>
+    public static long TrimIntervalMs(long keepMs) => keepMs < 0 ? 300_000 : Math.Clamp(keepMs / 4, 1_000, 300_000);
+
+    public void Start() => _running = node.Runtime.Loops.RunAsync("AMQP queue cleaner", RunAsync);
+
+    public void Stop() => _stop.Close();
+
+    /// <summary>Completes after <see cref="Stop"/>, when it changes no log any more.</summary>
+    public Task WaitUntilStoppedAsync() => _running;
+
+    private async Task RunAsync()
+    {
+        var (pauseMs, trimmedMs) = ((long)IntervalMs, node.MonotonicMs);
+        while (await _stop.WaitForAsync(1, TimeSpan.FromMilliseconds(pauseMs)) != WaitOutcome.Closed)
+        {
+            var keepMs = node.Config.AmqpKeepMs;
+            var isDue = node.MonotonicMs - trimmedMs >= TrimIntervalMs(keepMs);
+            trimmedMs = isDue ? node.MonotonicMs : trimmedMs;
+            var hasWork = keepMs >= 0 && (isDue || node.Partitions.Directories.Online.Any(directory => directory.IsShortOfSpace));
+            var vainMs = hasWork ? await CleanAllAsync(keepMs, isDue) : 0;
+            pauseMs = Math.Clamp(RestFactor * vainMs, IntervalMs, PauseMsMax);
+        }
+    }
+
+    /// <summary>Returns the time that it has spent on logs that did not shrink.</summary>
+    private async Task<long> CleanAllAsync(long keepMs, bool isDue)
+    {
+        var queues = topology.Queues.FindAll(queue => queue.Record.OwnsTopic);
+        foreach (var queue in queues.Where(queue => queue.IsDelayQueue))
+        {
+            // An exchange trims its own log, but may be asleep.
+            if (node.Partitions.Find(queue.Record.DelayTopic, 0) is { } delayed)
+                await TryAsync(delayed, () => WakeIfShort(delayed));
+        }
+
+        var replicas =
+            from queue in queues
+            let partition = node.Partitions.Find(queue.Record.TopicId, 0)
+            where
+                partition is not null && (partition.Log.SegmentCount > 1 || partition.Log.SizeBytes >= FinishedCompaction.SmallSegmentBytes)
+            orderby partition.Log.SizeBytes descending, partition.TopicPartition
+            select (queue, partition);
+        var vainMs = 0L;
+        foreach (var (queue, partition) in replicas)
+        {
+            var compaction = _compactions.GetValue(partition, known => new(known.Log, known.Faults.ReportDamage));
+            var (startMs, freedBytes) = (node.MonotonicMs, compaction.FreedBytes);
+            await TryAsync(partition, async () =>
+            {
+                if ((isDue && partition.Log.SegmentCount > 1) || IsShortOfSpace(partition))
+                    await CleanAsync(queue, partition, compaction, keepMs);
+            });
+            vainMs += compaction.FreedBytes > freedBytes ? 0 : node.MonotonicMs - startMs;
+        }
+
+        return vainMs;
+    }
+
+    private Task WakeIfShort(Partition delayed)
+    {
+        if (IsShortOfSpace(delayed))
+            delayed.NotifyWatches();
+        return Task.CompletedTask;
+    }
+
+    private async Task CleanAsync(AmqpQueue queue, Partition partition, FinishedCompaction compaction, long keepMs)
+    {
+        var (error, summary) = await node.Queues.Services.States.SummarizeAsync(
+            new(queue.Record.Resource, new(partition.TopicId, 0)),
+            wantsOutline: true
+        );
+        if (error != ErrorCode.None || !MayClean(partition))
+            return;
+        IFinishedRecords finished = new FinishedRecords(summary, queue.Options.Declaration.Format);
+        finished = node.Rules.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
+        var wallClockMs = node.Runtime.WallClockMs;
+        var limits = new FinishedLimits(
+            partition.HighWatermark.Current,
+            wallClockMs,
+            KeptAfterMs: wallClockMs - keepMs,
+            () => IsShortOfSpace(partition),
+            () => RoomBytesOf(partition)
+        );
+        var (freedBytes, readBytes) = (compaction.FreedBytes, 0);
+        try
+        {
+            compaction.DeleteFirstSegments(finished, limits);
+            foreach (var step in compaction.Run(finished, limits))
+            {
+                readBytes += step;
+                if (readBytes < StepBytes)
+                    continue;
+                readBytes = 0;
+                await Task.Yield();
+                if (!MayClean(partition))
+                    return;
+            }
+        }
+        finally
+        {
+            // Maintenance reports the removals and unlinks the files. The queue's leader learns of a new log start offset.
+            if (compaction.FreedBytes > freedBytes)
+            {
+                partition.SignalChange();
+                partition.NotifyWatches();
+            }
+        }
+    }
+
+    /// <summary>First frees what is deleted already, and only waits for a round of retention or for file.delete.delay.ms.</summary>
+    private bool IsShortOfSpace(Partition partition)
+    {
+        var directory = node.Partitions.Directories.Of(partition.Log);
+        if (!directory.IsShortOfSpace)
+            return false;
+        if (partition.DeleteOldSegments(node.Runtime.WallClockMs) > 0)
+            partition.SignalChange();
+        partition.Log.Retention.PurgeDeleted(long.MaxValue);
+        return directory.IsShortOfSpace;
+    }
+
+    /// <summary>A copy leaves half of the reserve alone, because the states of the queues need it.</summary>
+    private long RoomBytesOf(Partition partition)
+    {
+        var (totalBytes, usableBytes) = node.Partitions.Directories.Of(partition.Log).Capacity;
+        return usableBytes + (ReservedDisk.ReserveOf(node.Config.DiskReservedBytes, totalBytes) / 2);
+    }
+
+    private bool MayClean(Partition partition) =>
+        !_stop.IsClosed && partition is { IsClosed: false, IsOffline: false, Faults.NeedsRepair: false, Log.Config.Compacts: false };
+
+    /// <summary>The failure of one log does not keep the others waiting, and the next round tries again.</summary>
+    private async Task TryAsync(Partition partition, Func<Task> work)
+    {
+        try
+        {
+            if (MayClean(partition))
+                await work();
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException or ObjectDisposedException)
+        {
+            // A full disk and a damaged log have reports of their own, and a log that was deleted meanwhile needs nothing.
+            if (MayClean(partition) && !(e is IOException fault && DiskFull.Is(fault)))
+                node.Runtime.Logging.Of(LogArea.Storage).LogQueueCleaningFailed(partition.TopicPartition, e.Message);
+        }
+    }
+
+    /// <summary>The mistake against <see cref="AmqpRules.RemovesOnlyFinished"/>.</summary>
+    private sealed class AllKnownRecords(IFinishedRecords right) : IFinishedRecords
+    {
+        public long StartOffset => right.StartOffset;
+
+        public long EndOffsetIn(PartitionLog log) => right.EndOffsetIn(log);
+
+        public bool Contains(in RecordView record) => true;
+
+        public long ProgressWithin(long firstOffset, long endOffset) => endOffset - firstOffset;
+    }
+}
