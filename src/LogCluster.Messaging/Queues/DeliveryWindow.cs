@@ -122,7 +122,7 @@ public sealed class DeliveryWindow
 
     public int OpenCount => _open.Count + _early.Count;
 
-    /// <summary>The sum of <see cref="MessageFacts.SizeBytes"/> over the admitted records.</summary>
+    /// <summary>The sum of <see cref="OpenRecord.ResidentBytes"/> over the admitted records.</summary>
     public long ContentBytes { get; private set; }
 
     /// <summary>The available records that no record of the backlog overtakes.</summary>
@@ -256,8 +256,8 @@ public sealed class DeliveryWindow
         record.Describe(read);
         record.DeliveryCount = Math.Max(record.DeliveryCount, storedCount);
         _byOffset.Add(record.Offset, _open.AddLast(record));
-        ContentBytes += record.Facts.SizeBytes;
         _largestBodyBytes = Math.Max(_largestBodyBytes, record.Facts.BodyBytes);
+        ContentBytes += record.ResidentBytes;
         if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
             _keys.Append(record);
         if (record.State != RecordState.Blocked)
@@ -552,7 +552,7 @@ public sealed class DeliveryWindow
             _open.Remove(link);
         else
             _early.Remove(record.Offset);
-        ContentBytes -= record.Facts.SizeBytes;
+        ContentBytes -= record.ResidentBytes;
         Unblock(record);
     }
 

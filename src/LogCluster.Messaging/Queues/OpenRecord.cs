@@ -16,6 +16,9 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
 
     public MessageFacts Facts { get; private set; } = facts;
 
+    /// <summary>The bytes of its message that it keeps in memory.</summary>
+    public virtual int ResidentBytes => 0;
+
     public RecordState State { get; private set; }
 
     /// <summary>The attempts that have failed, and the running one while a member has it.</summary>

@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Messaging.Exchanges;
 using LogCluster.Messaging.Queues;
 using LogCluster.Messaging.Routing;
@@ -73,6 +74,9 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     /// <summary>By the user who publishes, or who owns the way of a dead letter.</summary>
     internal RoutingDebts RoutingDebts { get; } = new(runtime.Time);
+
+    /// <summary>Counts what the temporary queues of each user have on disk. Their limit follows the free space, so it has none.</summary>
+    internal MemoryBudget SpilledBytes { get; } = new("AMQP spill files", long.MaxValue);
 
     public MetadataImage Image => replication.Image;
 

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
@@ -9,40 +10,59 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// A temporary queue: its window has all its messages, and nothing is stored. It may grow as large as the memory that it leaves free in the
-/// node's budget, so one whose consumer is stuck does not crowd out the others.
+/// A temporary queue: nothing of it outlasts its process. Its window has its messages while they are few. Further ones go to its
+/// <see cref="Spill"/>, and wait there as the window's backlog. It takes no more memory than it leaves free in the node's budget, so one
+/// whose consumer is stuck does not crowd out the others.
 /// </summary>
 internal sealed class MemoryStore : IQueueStore, IQueueObserver
 {
     /// <summary>An empty queue frees the room of its collections if it has had more messages.</summary>
     private const int KeptCapacity = 4_096;
 
+    /// <summary>Such a queue needs no file, however full the others have made the memory.</summary>
+    private const int SmallQueueBytes = 64 << 10;
+
+    /// <summary>With so few open messages it goes on even when memory is short.</summary>
+    private const int OpenCountMin = 16;
+
+    private const int RereadAfterMs = 1_000;
+
+    private static int ContentBytesMax => Knob.Of(64 << 20);
+
+    private static int MessagesPerFill => Knob.Of(256);
+
     private readonly AmqpQueue _queue;
     private readonly TopologyCopy _topology;
     private readonly AmqpContext _node;
     private readonly MemoryCharge _memory;
     private readonly DeliveryWindow _window;
+    private readonly Spill _spill;
     private QueueDeclaration _declaration;
     private long _topologyVersion = -1;
     private int _peakCount;
     private bool _isClosed;
+    private long _rereadAtMs = long.MinValue;
 
     public MemoryStore(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
     {
         (_queue, _topology, _node, _declaration) = (queue, topology, node, queue.Options.Declaration);
-        _memory = new(node.Budgets.AmqpTemporary.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal));
+        var user = Caller.TryParse(queue.Record.Owner)?.Principal;
+        (_memory, _spill) = (new(node.Budgets.AmqpTemporary.ShareOf(user)), new(node, user));
         _window = new(ShareState.None with { StartOffset = 0 }, null, QueueSettings.Of(_declaration), node.Queues.Services.Rules, this);
         LeaderEpoch = node.NewNumber();
     }
 
     public bool IsClosed => false;
 
-    public long EndOffset => _window.NextOffset;
+    public long EndOffset { get; private set; }
 
     public bool HadLeader => false;
 
     /// <summary>At random, because a store that replaces a failed one counts from 0 again.</summary>
     public int LeaderEpoch { get; }
+
+    /// <summary>The spill has messages that the window has not admitted.</summary>
+    private bool HasBacklog => _window.NextOffset < EndOffset;
 
     public Task<bool> OpenAsync(Action wake) => Task.FromResult(true);
 
@@ -56,9 +76,36 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         return result;
     }
 
-    public bool Fill(DeliveryWindow window, FillRequest request) => false;
+    public bool Fill(DeliveryWindow window, FillRequest request)
+    {
+        try
+        {
+            if (!HasBacklog)
+                return false;
+            var hasMore = AdmitSpilled(request.Count);
+            return (request.Measures && SurveySpilled()) || hasMore;
+        }
+        catch (IOException)
+        {
+            _rereadAtMs = _node.MonotonicMs + RereadAfterMs;
+            return false;
+        }
+    }
 
-    public List<AmqpMessage?> Read(List<OpenRecord> records) => records.ConvertAll(MessageOf);
+    public List<AmqpMessage?> Read(List<OpenRecord> records)
+    {
+        var messages = new List<AmqpMessage?>(records.Count);
+        try
+        {
+            records.ForEach(record => messages.Add(MessageOf(record)));
+        }
+        catch (IOException)
+        {
+            // The others go back to the queue, and are read again later.
+        }
+
+        return messages;
+    }
 
     public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) =>
         offsets.Select(offset => (offset, MessageOf(_window.Find(offset))));
@@ -81,7 +128,9 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             _peakCount = 0;
         }
 
-        return long.MaxValue;
+        _spill.DeleteDone(_window);
+        Charge();
+        return _rereadAtMs > _node.MonotonicMs ? _rereadAtMs : long.MaxValue;
     }
 
     public void ApplyHandover(MarksHandover handover) { }
@@ -89,6 +138,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     public MarksHandover? Close()
     {
         _isClosed = true;
+        _spill.DeleteAll();
         Charge();
         return null;
     }
@@ -100,7 +150,35 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     void IQueueObserver.OnLost(LossReason reason, long count) { }
 
-    private static AmqpMessage? MessageOf(OpenRecord? record) => (record as MemoryRecord)?.Message;
+    private AmqpMessage? MessageOf(OpenRecord? record) =>
+        record is null || _isClosed ? null : (record as MemoryRecord)?.Message ?? _spill.Read(record.Offset);
+
+    /// <summary>Admits some messages if fewer than so many are available. True if another call would admit more.</summary>
+    private bool AdmitSpilled(int wantedCount)
+    {
+        if (!MayAdmit() || _window.AvailableCount >= wantedCount)
+            return false;
+        for (var i = 0; i < MessagesPerFill && MayAdmit(); i++)
+            Admit(new(_window.NextOffset, SourceBatch.None, _spill.FactsOf(_window.NextOffset)));
+        _ = _window.NextAvailable();
+        Charge();
+        return MayAdmit() && _window.AvailableCount < wantedCount;
+
+        bool MayAdmit() => HasBacklog && (_window.OpenCount < OpenCountMin || _window.SizeBytes <= _memory.Budget.FreeBytes);
+    }
+
+    /// <summary>Counts some of the backlog for a limit of the length. True if another call would count more.</summary>
+    private bool SurveySpilled()
+    {
+        for (var i = 0; i < MessagesPerFill; i++)
+        {
+            if (_window.NextSurvey(EndOffset, counts: true) is not { } survey)
+                return false;
+            survey.Add(survey.EndOffset, _spill.FactsOf(survey.EndOffset));
+        }
+
+        return true;
+    }
 
     private void FollowOptions()
     {
@@ -111,8 +189,6 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        if (_memory.Bytes + message.MemoryBytes > _memory.Budget.FreeBytes)
-            return false;
         var facts = new MessageFacts(_node.Runtime.WallClockMs)
         {
             TtlMs = message.Properties.TtlMs ?? long.MaxValue,
@@ -120,16 +196,50 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             SizeBytes = message.Bytes.Length,
             Priority = (byte)Math.Min(message.Properties.Priority ?? 0, _window.Settings.Scan.PriorityMax),
         };
-        _window.Admit(new MemoryRecord(EndOffset, facts, message));
-        _peakCount = Math.Max(_peakCount, _window.OpenCount);
+        // The heap orders only the records of the window, so a queue with priorities admits each at once.
+        var isOrdered = _window.Settings.Scan.PriorityMax > 0;
+        var maySpill = isOrdered ? HasRoom(0) : _memory.Budget.FreeBytes > 0;
+        if (!PrefersMemory(message) && maySpill && _spill.TryAppend(EndOffset, facts, message))
+        {
+            if (isOrdered)
+                Admit(new(EndOffset, SourceBatch.None, facts));
+        }
+        else if (!HasBacklog && HasRoom(message.MemoryBytes))
+        {
+            Admit(new MemoryRecord(EndOffset, facts, message));
+        }
+        else
+        {
+            return false;
+        }
+
+        EndOffset++;
         Charge();
         return true;
     }
 
-    private void Charge() => _memory.Set(_isClosed ? 0 : _window.ContentBytes + _window.SizeBytes);
+    /// <summary>Contents leave half of the budget to the records of spilled messages, and to the queues that are nearly empty.</summary>
+    private bool PrefersMemory(AmqpMessage message) =>
+        _spill.IsEmpty
+        && HasRoom(message.MemoryBytes)
+        && _memory.Bytes + message.MemoryBytes is var bytes
+        && bytes <= ContentBytesMax
+        && bytes <= Math.Max(SmallQueueBytes, _node.Budgets.AmqpTemporary.FreeBytes - (_memory.Budget.LimitBytes / 2));
+
+    private bool HasRoom(int bytes) => _memory.Bytes + bytes <= _memory.Budget.FreeBytes;
+
+    private void Admit(OpenRecord record)
+    {
+        _window.Admit(record);
+        _peakCount = Math.Max(_peakCount, _window.OpenCount);
+    }
+
+    private void Charge() => _memory.Set(_isClosed ? 0 : _window.ContentBytes + _window.SizeBytes + _spill.MemoryBytes);
 
     private sealed class MemoryRecord(long offset, MessageFacts facts, AmqpMessage message) : OpenRecord(offset, SourceBatch.None, facts)
     {
         public AmqpMessage Message => message;
+
+        public override int ResidentBytes => Facts.SizeBytes;
     }
 }

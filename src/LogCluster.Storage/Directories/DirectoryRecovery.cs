@@ -18,9 +18,10 @@ internal sealed class DirectoryRecovery(
     public void Run()
     {
         var found = new List<(string Name, TopicPartition Partition, SortedDictionary<TopicPartition, PartitionLog> Logs)>();
-        foreach (
-            var name in directory.Disk.ListDirectories(directory.Path).Concat(directory.Disk.ListFiles(directory.Path).Where(IsBrokenLink))
-        )
+        var files = directory.Disk.ListFiles(directory.Path);
+        foreach (var name in files.Where(SpillFiles.IsName))
+            directory.Disk.DeleteFile(directory.PathOf(name));
+        foreach (var name in directory.Disk.ListDirectories(directory.Path).Concat(files.Where(IsBrokenLink)))
         {
             if (!PartitionDirectoryName.TryParse(name, out var parsed) || parsed.Partition == DirectoryLogs.MetadataPartition)
                 continue;

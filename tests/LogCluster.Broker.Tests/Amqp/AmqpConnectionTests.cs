@@ -60,6 +60,7 @@ public sealed class AmqpConnectionTests
         {
             var budgets = broker.Node.Budgets!;
             var objectBytes = budgets.AmqpObjects.UsedBytes;
+            broker.Machine.Disk.Faults.Full = path => path.Contains("/spill-", StringComparison.Ordinal);
             var channel = await broker.OpenAmqpAsync();
             var (queue, body) = (await channel.DeclareAsync("", exclusive: true), new string('x', 200_000));
             while (await channel.PublishAsync("", queue, body))

@@ -1,0 +1,185 @@
+using System.Buffers.Binary;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Messaging.Queues;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+using LogCluster.Storage.Directories;
+using LogCluster.Storage.Disk;
+
+namespace LogCluster.QueueService.Stores;
+
+/// <summary>
+/// The messages of one temporary queue that do not fit into memory, in files that are never flushed. A file has consecutive offsets, and
+/// goes when all its messages are done. Memory keeps only the position of each. Not thread-safe.
+/// <para>
+/// All queues of a node together leave twice as much of a disk free as they take. A user has its share of that, and a queue takes no more
+/// than it leaves of that share.
+/// </para>
+/// <code>
+/// timestamp (8) | time to live (8) | size of the body (4) | checksum of the message (4) | message
+/// </code>
+/// </summary>
+internal sealed class Spill(AmqpContext node, Principal? user)
+{
+    private const int HeaderBytes = 24;
+
+    /// <summary>A position, and the spare room of its list.</summary>
+    private const int EntryMemoryBytes = 8;
+
+    private readonly List<Part> _parts = [];
+    private readonly MemoryCharge _space = new(node.SpilledBytes.ShareOf(user));
+    private long _entryCount;
+
+    private static int FileBytes => Knob.Of(8 << 20);
+
+    public bool IsEmpty => _parts.Count == 0;
+
+    public long MemoryBytes => _entryCount * EntryMemoryBytes;
+
+    /// <summary>False if its part of the disk is used up, or the disk fails.</summary>
+    public bool TryAppend(long offset, in MessageFacts facts, AmqpMessage message)
+    {
+        try
+        {
+            var part = _parts is [.., var last] && last.EndOffset == offset && last.SizeBytes < FileBytes ? last : null;
+            var directory = part?.Directory ?? node.Partitions.Directories.OnlineForPartitions.MaxBy(one => one.Capacity.UsableBytes);
+            if (directory is null || !HasRoom(directory, HeaderBytes + message.Bytes.Length))
+                return false;
+            Write(part ?? Create(directory, offset), facts, message.Bytes.Span);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>The facts of a message that it has, without a priority. Throws <see cref="IOException"/>.</summary>
+    public MessageFacts FactsOf(long offset)
+    {
+        Span<byte> header = stackalloc byte[HeaderBytes];
+        var (part, position, sizeBytes) = Find(offset);
+        if (part.File.Read(position, header) < HeaderBytes)
+            throw new IOException($"{part.Path} has lost its end.");
+        return new(BinaryPrimitives.ReadInt64BigEndian(header))
+        {
+            TtlMs = BinaryPrimitives.ReadInt64BigEndian(header[8..]),
+            BodyBytes = Math.Clamp(BinaryPrimitives.ReadInt32BigEndian(header[16..]), 0, sizeBytes),
+            SizeBytes = sizeBytes - HeaderBytes,
+        };
+    }
+
+    /// <summary>Reads a message that it has; null if the disk has changed it. Throws <see cref="IOException"/>.</summary>
+    public AmqpMessage? Read(long offset)
+    {
+        var (part, position, sizeBytes) = Find(offset);
+        var entry = new byte[sizeBytes];
+        var isSound =
+            part.File.Read(position, entry) == sizeBytes
+            && BinaryPrimitives.ReadUInt32BigEndian(entry.AsSpan(20)) == Crc32C.Compute(entry.AsSpan(HeaderBytes));
+        return isSound ? new(entry.AsMemory(HeaderBytes)) : null;
+    }
+
+    /// <summary>Deletes the files whose messages are all done, also those behind an open message.</summary>
+    public void DeleteDone(DeliveryWindow window)
+    {
+        for (var index = 0; index < _parts.Count && _parts[index].FirstOpenOffset <= window.NextOffset; index++)
+        {
+            var part = _parts[index];
+            while (part.FirstOpenOffset < Math.Min(part.EndOffset, window.NextOffset) && window.Find(part.FirstOpenOffset) is null)
+                part.FirstOpenOffset++;
+            if (part.FirstOpenOffset < part.EndOffset)
+                continue;
+            Delete(part);
+            _parts.RemoveAt(index--);
+        }
+    }
+
+    public void DeleteAll()
+    {
+        _parts.ForEach(Delete);
+        _parts.Clear();
+    }
+
+    private bool HasRoom(LogDirectory directory, int bytes)
+    {
+        var freeBytes = (directory.Capacity.UsableBytes / 2) - node.SpilledBytes.UsedBytes;
+        return _space.Bytes + bytes <= MemoryBudget.RoomOf(_space.Budget.UsedBytes, freeBytes);
+    }
+
+    private Part Create(LogDirectory directory, long offset)
+    {
+        var path = SpillFiles.PathOf(directory, node.NewId());
+        _parts.Add(new(directory, path, node.Runtime.Disk.Open(path, DiskOpen.CreateNew), offset));
+        return _parts[^1];
+    }
+
+    /// <summary>The next write replaces what a failed one has left.</summary>
+    private void Write(Part part, in MessageFacts facts, ReadOnlySpan<byte> message)
+    {
+        Span<byte> header = stackalloc byte[HeaderBytes];
+        BinaryPrimitives.WriteInt64BigEndian(header, facts.TimestampMs);
+        BinaryPrimitives.WriteInt64BigEndian(header[8..], facts.TtlMs);
+        BinaryPrimitives.WriteInt32BigEndian(header[16..], facts.BodyBytes);
+        BinaryPrimitives.WriteUInt32BigEndian(header[20..], Crc32C.Compute(message));
+        part.File.Write(part.SizeBytes, header);
+        part.File.Write(part.SizeBytes + HeaderBytes, message);
+        part.Ends.Add(part.SizeBytes + HeaderBytes + message.Length);
+        _entryCount++;
+        _space.Set(_space.Bytes + HeaderBytes + message.Length);
+    }
+
+    private (Part Part, int Position, int SizeBytes) Find(long offset)
+    {
+        var (low, high) = (0, _parts.Count - 1);
+        while (low < high)
+        {
+            var middle = (low + high) / 2;
+            (low, high) = _parts[middle].EndOffset <= offset ? (middle + 1, high) : (low, middle);
+        }
+
+        var part = _parts[low];
+        var index = (int)(offset - part.BaseOffset);
+        var position = index == 0 ? 0 : part.Ends[index - 1];
+        return (part, position, part.Ends[index] - position);
+    }
+
+    private void Delete(Part part)
+    {
+        _entryCount -= part.Ends.Count;
+        _space.Set(_space.Bytes - part.SizeBytes);
+        try
+        {
+            part.File.Dispose();
+            node.Runtime.Disk.DeleteFile(part.Path);
+        }
+        catch (IOException)
+        {
+            // The next start deletes it.
+        }
+    }
+
+    /// <summary>One file.</summary>
+    private sealed class Part(LogDirectory directory, string path, IDiskFile file, long baseOffset)
+    {
+        public LogDirectory Directory => directory;
+
+        public string Path => path;
+
+        public IDiskFile File => file;
+
+        public long BaseOffset { get; } = baseOffset;
+
+        /// <summary>The position after each message.</summary>
+        public List<int> Ends { get; } = [];
+
+        /// <summary>Its messages below this offset are done.</summary>
+        public long FirstOpenOffset { get; set; } = baseOffset;
+
+        public long EndOffset => BaseOffset + Ends.Count;
+
+        public int SizeBytes => Ends is [.., var end] ? end : 0;
+    }
+}
