@@ -28,7 +28,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     private long FirstRetainedOffset => FirstRetainedOffsetOf(partition, services);
 
     /// <summary>
-    /// The topic belongs to a delayed exchange of AMQP, and its disk is short of space. Nobody has chosen its retention, so that ends now
+    /// The topic belongs to a delayed exchange of AMQP, and its disk is short of space. No user has chosen its retention, so that ends now
     /// for all sealed segments.
     /// </summary>
     public static bool EndsEarly(Partition partition, ExchangeServices services) =>

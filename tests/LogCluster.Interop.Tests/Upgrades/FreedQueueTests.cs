@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Interop.Amqp;
+using LogCluster.Interop.Nodes;
 using RabbitMQ.Client;
 
 namespace LogCluster.Interop.Upgrades;
@@ -38,7 +39,8 @@ public sealed class FreedQueueTests
             Assert.Equal(Open, found);
         }
 
-        Assert.DoesNotContain(node.Lines, IsTrouble);
+        // With priorities that release takes the gaps for losses, and warns.
+        Assert.DoesNotContain(node.Lines, line => IsTrouble(line) && !line.Contains("group urgent-queue lost", StringComparison.Ordinal));
     }
 
     [KafkaToolsFact]
@@ -49,6 +51,8 @@ public sealed class FreedQueueTests
         await using var owner = node;
         await FreeAsync(node, uri, "jobs");
         await node.RestartAsync(killed: true);
+        var comparison = QuorumText.Logctl(node.Bootstrap, "log", "verify", "--cluster", "--topic", "jobs-queue");
+        Assert.Matches(@"records\s+identical", await comparison.OutputAsync());
 
         string[] queue = ["--bootstrap-server", node.Bootstrap, "--topic", "jobs-queue", "--group", "jobs-queue"];
         var printed = await KafkaTools.Run("console-share-consumer", [.. queue, "--max-messages", $"{Open.Length}"]).OutputAsync();
@@ -70,7 +74,7 @@ public sealed class FreedQueueTests
         var node = await BrokerProcess.StartAsync(
             $"amqp.listeners=PLAINTEXT://127.0.0.1:{port}",
             "amqp.keep.ms=0",
-            "log.roll.ms=200",
+            "log.roll.ms=5",
             "offsets.topic.num.partitions=1",
             "share.coordinator.state.topic.num.partitions=1"
         );
@@ -93,8 +97,7 @@ public sealed class FreedQueueTests
         await Wait.ForAsync(() => hasty.MessageCountAsync(queue), count => count == MessageCount);
         for (var number = 0; number < MessageCount; number++)
             Assert.NotNull(await client.GetAsync(queue, autoAck: !Open.Contains($"{number}", StringComparer.Ordinal)));
-        // It comes late enough to seal the last segment.
-        await Task.Delay(TimeSpan.FromMilliseconds(300));
+        // It comes more than log.roll.ms after the others, so it seals their last segment.
         await client.PublishAsync(queue, "unread");
         var directory = new DirectoryInfo(Path.Combine(node.DataDirectory, $"{queue}-queue-0"));
         await Wait.UntilAsync(() => SizeOf(directory) < MessageCount * BodyBytes / 10, () => $"The log has {SizeOf(directory)} bytes.");

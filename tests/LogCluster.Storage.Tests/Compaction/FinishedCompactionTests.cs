@@ -72,7 +72,9 @@ public sealed class FinishedCompactionTests
             () => Run(new(_test.Log, _ => Assert.Fail()), [1])
         );
         Assert.Equal([0, 1, 2], Offsets());
-        Assert.Equal(7, Assert.Single(_test.Log.View.Segments.SelectMany(segment => segment.Transactions.Entries)).ProducerId);
+        var read = _test.Log.Read(0, 4_000, committedOnly: true);
+        read.Slice!.Dispose();
+        Assert.Equal(7, Assert.Single(read.AbortedTransactions!).ProducerId);
     }
 
     private int Run(FinishedCompaction compaction, long[] open, long knownEndOffset = long.MaxValue) =>
