@@ -54,7 +54,7 @@ internal sealed class HostileTenant(int port)
         await channel.QueuePurgeAsync(queue);
     }
 
-    private static Task ConsumeAsync(IChannel channel, string queue, Func<ulong, Task> onDelivery)
+    private static Task<string> ConsumeAsync(IChannel channel, string queue, Func<ulong, Task> onDelivery)
     {
         var consumer = new AsyncEventingBasicConsumer(channel);
         consumer.ReceivedAsync += (_, delivery) => onDelivery(delivery.DeliveryTag);

@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Clients;
 

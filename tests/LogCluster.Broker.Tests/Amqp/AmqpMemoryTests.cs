@@ -1,4 +1,3 @@
-using LogCluster.AmqpComparison.Wire;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Simulation.Amqp;

@@ -4,7 +4,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Core;
 using LogCluster.Core.Security;
 
 namespace LogCluster.Cli.Commands.Security;
