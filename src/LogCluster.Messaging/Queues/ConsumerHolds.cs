@@ -46,7 +46,7 @@ public sealed class ConsumerHolds
     public bool TryReserve(OpenRecord record)
     {
         AttemptCount++;
-        return _window.Marks?.TryReserve(record, _window.MonotonicMs) != false || !_rules.WaitsForDeliveryMarks;
+        return !_rules.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
     }
 
     /// <summary>Hands over the next available record, which the caller has reserved.</summary>

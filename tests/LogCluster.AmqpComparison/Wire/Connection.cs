@@ -37,7 +37,7 @@ internal sealed class Connection : IDisposable
     public void Flush()
     {
         if (_output.Count > 0)
-            _socket.GetStream().Write([.. _output]);
+            (_socket.Connected ? _socket.GetStream() : throw new IOException("The socket has ended.")).Write([.. _output]);
         _output.Clear();
     }
 

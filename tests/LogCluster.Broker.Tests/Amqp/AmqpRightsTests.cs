@@ -210,6 +210,7 @@ public sealed class AmqpRightsTests : IDisposable
         _broker.Stop();
         _broker.Limits = _broker.Limits with { MemoryBytes = 64 << 20 };
         _broker.Start();
+        _broker.Machine.Disk.Faults.Full = path => path.Contains("/spill-", StringComparison.Ordinal);
         Run(
             async (shop, admin) =>
             {
