@@ -125,7 +125,7 @@ console:
   tls: auto
   # The host names under which browsers open it, such as that of your Ingress.
   hosts: []
-  # The name of the cluster on each page. Empty for the id of the cluster.
+  # The name of the cluster on each page. Empty for the start of its id.
   name: ""
   # Refuses every change, whatever rights its user has.
   readOnly: false

@@ -81,7 +81,7 @@ internal sealed class KafkaApis(
                 _advertised,
                 services.Traffic,
                 new ControllerPrograms(quorum, runtime),
-                replicas.Amqp.ReadAsync,
+                replicas.Amqp.ManageForToolAsync,
                 clusterId,
                 isController
             ),

@@ -122,9 +122,9 @@ internal static class CommandTree
         root.Subcommands.Add(GroupsCommand.Create(common));
         root.Subcommands.Add(OffsetsCommand.Create(common));
         root.Subcommands.Add(BacklogCommand.Create(common));
+        root.Subcommands.Add(QueuesCommand.Create(common));
         root.Subcommands.Add(DeadLettersCommand.Create(common));
         root.Subcommands.Add(ExchangesCommand.Create(common));
-        root.Subcommands.Add(AmqpCommand.Create(common));
         root.Subcommands.Add(TransactionsCommand.Create(common));
         root.Subcommands.Add(HealthCommand.Create(common));
         root.Subcommands.Add(ConsoleCommand.Create(common));

@@ -32,6 +32,8 @@ public static class Advice
                 AdminFault.KeyPartitionUnknown => $"{e.Message} Name the partition; logctl produce takes --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
+                AdminFault.QueueUnknown => $"{e.Message} See: logctl queues list",
+                AdminFault.QueueAmbiguous => $"{e.Message} Name one with --vhost; a share group has the empty one.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
                 _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
                     + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",

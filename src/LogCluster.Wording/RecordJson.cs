@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Logs;
 using LogCluster.Records;
 
@@ -32,6 +33,12 @@ public static class RecordJson
         }
 
         json.WriteEndArray();
+        if (MessageHead.Find(record.Headers) is { } head)
+        {
+            json.WritePropertyName("amqp");
+            head.WriteTo(json);
+        }
+
         more?.Invoke(json);
         json.WriteEndObject();
     }

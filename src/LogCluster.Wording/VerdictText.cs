@@ -10,6 +10,8 @@ public sealed record VerdictText(string Sentence, string? Next)
 {
     public static VerdictText Of(DiagnosedGroup diagnosed)
     {
+        if (diagnosed.Description.IsQueue && QueueText.Find(diagnosed) is { } ofQueue)
+            return ofQueue;
         var verdict = diagnosed.Verdict;
         var group = verdict.Sample;
         var name = SafeText.Quote(group.Group);
@@ -41,7 +43,7 @@ public sealed record VerdictText(string Sentence, string? Next)
             ),
             _ => OfPartitions(diagnosed, [.. verdict.Partitions.Where(partition => partition.Condition == verdict.Condition)], name),
         };
-        return new($"{group.Group} {rest}.", next is null ? null : $"logctl {next}");
+        return new($"{QueueText.TitleOf(diagnosed)} {rest}.", next is null ? null : $"logctl {next}");
     }
 
     public override string ToString() => Next is null ? Sentence : $"{Sentence} Next: {Next}";

@@ -59,6 +59,23 @@ public static class WarningText
                     + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
             PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. "
                 + "LogCluster closes its connections, but Apache Kafka does not. Its ACLs stay.",
+            PlanWarning.ConsumersPaused => "The consumers pause for a moment, and then go on.",
+            PlanWarning.MessageSkipped => "No consumer gets this message again. All others stay as they are.",
+            PlanWarning.RedrivenLettersEnded => "The letters that have been sent back, now or earlier, then leave this queue.",
+            PlanWarning.MessagesPurged w => $"This ends all messages that wait, now {w.Count}. You cannot undo it."
+                + (w.KeptCount == 0 ? "" : $" Consumers keep {Plural.Of(w.KeptCount, "unacknowledged message")}."),
+            PlanWarning.UnacknowledgedMoved w =>
+                $"That includes {Plural.Of(w.Count, "unacknowledged message")}, which a consumer may finish as well.",
+            PlanWarning.QueueDeleted w =>
+                $"This deletes the queue {w.Queue} with {(w.MessageCount is { } count ? Plural.Of(count, "message") : "its messages")}"
+                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. You cannot undo it.",
+            PlanWarning.ShareGroupDeleted w => $"The share group {w.Group} forgets which records it has finished. You cannot undo it."
+                + (w.Topics.Count == 0 ? "" : $" The records stay in {Excerpt.OfNames([.. w.Topics])}."),
+            PlanWarning.TopicOfQueue(var queue, true) => $"The AMQP queue {QueueText.TitleOf(queue)} goes with its topic {queue.Topic}.",
+            PlanWarning.TopicOfQueue(var queue, _) => $"{queue.Topic} has the messages of the AMQP queue {QueueText.TitleOf(queue)}. "
+                + $"To empty that: logctl queues purge {QueueText.WordsFor(queue.Name, queue.Vhost)}",
+            PlanWarning.ConnectionsClosed w => $"This closes {Plural.Of(w.Count, "connection")}. "
+                + "Unacknowledged messages go back to their queues, and exclusive queues are deleted. Most clients connect again.",
             _ => throw new UnreachableException($"{warning} has no sentence."),
         };
 

@@ -1,4 +1,5 @@
 import { expect } from "@playwright/test";
+import { connect as connectAmqp } from "amqplib";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -32,7 +33,7 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
     groups: "No groups.",
     "dead-letters": "No dead-letter topics.",
     exchanges: "No exchanges.",
-    amqp: "No queues.",
+    queues: "No queues.",
     transactions: "No transactional producers.",
     access: "Every user may do everything.",
     topics: "Create the first one.",
@@ -158,8 +159,8 @@ test("silent connections lock out no browser, and huge records are decoded one a
   expect(Date.now() - startedAt).toBeGreaterThan(1500);
 });
 
-test("the queues of AMQP show their figures, bindings and messages, and keep them", async ({ page, request }) => {
-  cluster.startAlone("logcluster.console.listener=127.0.0.1:7292", "amqp.management.listener=127.0.0.1:7672");
+test("the queues of AMQP show their bindings and messages, which move to a share group", async ({ page, request }) => {
+  cluster.startAlone(...quickGroups, "amqp.management.listener=127.0.0.1:7672");
   await cluster.waitFor(/The console listens/);
   const headers = { Authorization: `Basic ${btoa("guest:guest")}` };
   const post = (path: string, data: object) => request.post(`http://127.0.0.1:7672/api/${path}`, { headers, data, failOnStatusCode: true });
@@ -171,17 +172,97 @@ test("the queues of AMQP show their figures, bindings and messages, and keep the
   for (const properties of [{}, { headers: { "x-delay": 3_600_000 } }])
     await post("exchanges/%2F/later/publish", { routing_key: "order.paid", payload: "order-17", payload_encoding: "string", properties });
 
-  await page.goto("/amqp");
+  await page.goto("/exchanges");
+  await expect(page.getByRole("listitem")).toHaveText(["order.*Shop:Order"]);
+  await inspect(page, "exchanges-amqp");
+  await page.getByRole("link", { name: "later" }).click();
+  await expect(rows(page, "Pending messages")).toHaveCount(1);
   await page.getByRole("link", { name: "Shop:Order" }).click();
   await expect(row(page, "Bindings", "later")).toContainText("order.*");
-  await inspect(page, "amqp-queue");
-  await page.getByRole("link", { name: "Messages" }).click();
-  await expect(page.getByText("order-17")).toBeVisible();
-  await page.goto("/amqp");
-  await expect(rows(page, "Queues").locator("td").nth(3)).toHaveText("1");
-  await inspect(page, "amqp");
-  await page.getByRole("link", { name: "Pending messages" }).click();
-  await expect(rows(page, "Pending messages")).toHaveCount(1);
+  await expect(rows(page, "Messages")).toHaveText([/order-17/]);
+
+  await page.goto("/queues");
+  await button(page, "Create queue").click();
+  await submit(page, "Create", { Name: "workers", Topic: "orders" });
+  await expect(rows(page, "Queues")).toHaveText([/Shop:Order.*later/, /workers.*share group/]);
+  await page.getByRole("link", { name: "Shop:Order" }).click();
+  await button(page, "Publish").click();
+  await submit(page, "Publish", { Body: "order-18" });
+  await expect(rows(page, "Messages")).toHaveCount(2);
+  await button(page, "Move").click();
+  await expect(rows(page, "Preview")).toHaveText([/Shop:Order2 messages/, /workers/]);
+  await inspect(page, "queue-move");
+  await confirm(page, "Move", "Shop:Order");
+  await button(page, "Delete").click();
+  await confirm(page, "Delete queue", "Shop:Order");
+  await expect(rows(page, "Queues")).toHaveCount(1);
+  await page.getByRole("link", { name: "workers" }).click();
+  await expect(rows(page, "Messages")).toHaveText([/order-17/, /order-18/]);
+  await button(page, "Purge").click();
+  await confirm(page, "Purge", "workers");
+  await expect(page.getByText("No messages.")).toBeVisible();
+});
+
+test("an AMQP queue is helped past its poison message, which comes back after the fix", async ({ page }) => {
+  cluster.startAlone(...quickGroups, "amqp.listeners=PLAINTEXT://127.0.0.1:7672");
+  await cluster.waitFor(/The console listens/);
+  const connection = await connectAmqp("amqp://127.0.0.1:7672", { clientProperties: { connection_name: "invoice-worker" } });
+  const isClosed = once(connection, "close");
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue("parked");
+  await channel.assertQueue("invoices", { deadLetterExchange: "", deadLetterRoutingKey: "parked" });
+  await channel.bindQueue("invoices", "amq.topic", "order.paid");
+  for (const text of ["invalid", "first", "poison", "last"])
+    channel.publish("amq.topic", "order.paid", Buffer.from(text), { contentType: "text/plain", headers: { cents: 1999 } });
+  const handled: string[] = [];
+  let isFixed = false;
+  await channel.prefetch(1);
+  await channel.consume("invoices", (message) => {
+    const text = `${message!.content}`;
+    if (!isFixed && text === "poison") return void setTimeout(() => channel.nack(message!), 100);
+    if (!isFixed && text === "invalid") return channel.reject(message!, false);
+    handled.push(text);
+    channel.ack(message!);
+  });
+
+  await page.goto("/");
+  await expect(page.getByText(/invoices is stuck .* requeue in a loop/)).toBeVisible();
+  await expect(page.locator(".brand")).toHaveText(/^Cluster .{4}LogCluster/);
+  await inspect(page, "poison-overview");
+  await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
+  await expect(row(page, "Queues", "invoices")).toContainText("Stuck");
+  await expect(rows(page, "Connections")).toHaveText([/invoice-worker/]);
+  await inspect(page, "poison-queues");
+  await page.getByRole("link", { name: "invoices" }).click();
+  await expect(rows(page, "Messages")).toHaveText([/poison/, /last/]);
+  await inspect(page, "poison-queue");
+  await button(page, "Skip the message").click();
+  await page.getByLabel("Keep it as a dead letter").selectOption("In parked");
+  await expect(dialog(page)).toContainText(/poison.*The consumers pause/);
+  await inspect(page, "poison-skip");
+  await confirm(page, "Skip", "invoices");
+  await expect.poll(() => handled).toEqual(["first", "last"]);
+
+  await page.goto("/");
+  await page.getByText("2 dead letters are waiting").getByRole("link", { name: "parked", exact: true }).click();
+  await button(page, "0:0").click();
+  await expect(row(page, "Properties", "x-death")).toContainText('"reason": "rejected"');
+  await expect(row(page, "Properties", "cents")).toContainText("1999");
+  await inspect(page, "poison-letter");
+  await page.keyboard.press("Escape");
+  isFixed = true;
+  await button(page, "Send the dead letters back").click();
+  await expect(rows(page, "Preview")).toHaveText([/invoices/, /invoices/]);
+  await inspect(page, "poison-redrive");
+  await submit(page, "Send back");
+  await expect.poll(() => handled).toEqual(["first", "last", "invalid", "poison"]);
+  await expect(page.getByText("No messages.")).toBeVisible();
+
+  await page.goto("/queue?name=invoices&vhost=/");
+  await expect(page.getByText("invoices is healthy.")).toBeVisible();
+  await button(rows(page, "Consumers"), "Close").click();
+  await submit(page, "Close connection");
+  await isClosed;
 });
 
 test("a running group is helped past its poison record, which is then retried alone", async ({ page }) => {

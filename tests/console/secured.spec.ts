@@ -182,9 +182,12 @@ test("the dead letters of a queue are counted and redriven once", async ({ page 
   await cluster.logctl("consume mails --share-group mailers --count 1 --ack reject");
   await expect.poll(() => cluster.logctl("deadletters list")).toContain("mailers");
   await open(page, "/groups");
-  await expect(row(page, "Groups", "mailers")).toContainText("queue");
+  await expect(row(page, "Groups", "billing")).toBeVisible();
   await inspect(page, "groups");
+  await page.getByRole("link", { name: "Queues", exact: true }).click();
+  await expect(row(page, "Queues", "mailers")).toContainText("share group");
   await page.getByRole("link", { name: "mailers" }).click();
+  await page.getByRole("link", { name: "Offsets and history" }).click();
   await expect(rows(page, "Partitions").getByRole("cell").nth(-2)).toHaveText("1");
   await page.getByRole("link", { name: "Dead letters" }).click();
   await expect(rows(page, "Dead letters")).toContainText(/reject/i);

@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: "{{ $value }} AMQP connections of {{ $labels.instance }} cannot publish"
           description: "They wait for memory, a disk, replicas or their quota."
-          command: "logctl amqp connections"
+          command: "logctl queues connections"
 
       - alert: LogClusterAmqpMessagesRefused
         expr: increase(logcluster_amqp_refused_total[10m]) > 0
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: "Queues refuse the messages of AMQP clients of {{ $labels.instance }}"
           description: "A queue is at its limit, or temporary queues are out of memory. A publisher without confirms loses these messages."
-          command: "logctl amqp queues"
+          command: "logctl queues list"
 
       - alert: LogClusterListenerCertificateExpiring
         expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400

@@ -42,6 +42,10 @@ public enum AdminFault
     UserExists,
     UserUnknown,
     AclUnknown,
+    QueueUnknown,
+
+    /// <summary>Queues of several virtual hosts, or a share group too, have one name.</summary>
+    QueueAmbiguous,
 
     /// <summary>The input is wrong in any state of the cluster.</summary>
     InvalidInput,

@@ -28,7 +28,11 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         var enabled = (await admin.Configs.ReadTopicsAsync(names, EnableKey, "exchange.deadletter.topic"))
             .Where(config => config.Key != EnableKey || config.Value == "true")
             .Select(config => config.Key == EnableKey ? config.Topic : config.Value)
-            .Concat((await new AmqpReader(admin.Cluster).DeadLetterTopicsAsync()).Where(queue => queue.IsLast).Select(queue => queue.Topic))
+            .Concat(
+                (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync())
+                    .Where(queue => queue.IsLast)
+                    .Select(queue => queue.Topic)
+            )
             .Intersect(names, StringComparer.Ordinal);
         return [.. names.Where(name => UsualName().IsMatch(name)).Union(enabled, StringComparer.Ordinal).Order(StringComparer.Ordinal)];
     }
@@ -151,7 +155,7 @@ public sealed record DeadLetterQuery(
 
     /// <summary>The topic of an AMQP queue still has the letters that were acknowledged or purged there.</summary>
     private async Task<OffsetPosition?> FindQueueStartAsync(AdminClient admin) =>
-        (await new AmqpReader(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic)
+        (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic)
         && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
             ? new OffsetPosition.At(start.Offset)
             : null;

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Positions;
@@ -33,13 +34,15 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
         await NoteGapsAsync([.. judged.SelectMany(group => group.Lags).Where(lag => lag.Records is null).Select(lag => lag.Partition)]);
         if (unjudged.Count > 0)
             judged.AddRange(await new GroupWatch(admin, cancellation).RunAsync(unjudged, observation));
+        var storage = groups.Any(group => group.IsQueue) ? await new ManagementClient(admin.Cluster).StorageAsync() : [];
+        var queues = storage.ToLookup(queue => queue.Group, StringComparer.Ordinal);
         var results = new List<DiagnosedGroup>();
         foreach (
             var group in judged
                 .OrderByDescending(group => group.Verdict.Condition)
                 .ThenBy(group => group.Description.Group, StringComparer.Ordinal)
         )
-            results.Add(await ExplainAsync(group));
+            results.Add(await ExplainAsync(group with { Declared = queues[group.Description.Group].FirstOrDefault() }));
         return results;
     }
 
@@ -72,6 +75,11 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
                 var unread = new Dictionary<TopicPartition, long> { [worst.Sample.Id] = worst.Sample.Lag.Records ?? 0 };
                 var keys = await HeavyKeys.FindAsync(admin, unread, cancellation).IfAllowedAsync();
                 return group with { HeaviestKey = keys?.FirstOrDefault() };
+            case { Condition: Condition.Stuck } when group.Declared is { } queue:
+                return group with
+                {
+                    Figures = (await new ManagementClient(admin.Cluster).FindQueueAsync(queue.Vhost, queue.Name))?.Figures,
+                };
             case { Condition: Condition.Rebalancing, JoinCount: 0 } when group.Description.Awaited.Any():
                 var awaited = Excerpt.OfNames([.. group.Description.Awaited.Select(member => $"{member}")]);
                 return group with { Verdict = group.Verdict with { Culprit = awaited } };
@@ -88,6 +96,12 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
     public OpenTransaction? Transaction { get; init; }
 
     public HeavyKey? HeaviestKey { get; init; }
+
+    /// <summary>The AMQP queue that the group belongs to; null for other groups.</summary>
+    public AmqpQueueStorage? Declared { get; init; }
+
+    /// <summary>The figures of that queue while it is stuck. They tell a loop of requeues from a consumer that hangs.</summary>
+    public QueueFigures? Figures { get; init; }
 
     /// <summary>The topic whose fan-out holds the group; null without one.</summary>
     public string? FannedOutTopic { get; init; }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
@@ -46,10 +47,31 @@ public sealed class ExchangeClient(AdminClient admin)
         ];
     }
 
+    /// <summary>The exchanges of both kinds, by name. A delayed exchange of AMQP stands for its exchange topic.</summary>
+    public async Task<List<ListedExchange>> ListAsync()
+    {
+        var topics = (await FindAsync()).ToDictionary(exchange => exchange.Topic.Name, StringComparer.Ordinal);
+        var declared = await new ManagementClient(admin.Cluster).ExchangesAsync();
+        var plain = topics.Keys.Except(declared.Select(exchange => exchange.Topic).OfType<string>(), StringComparer.Ordinal);
+        return
+        [
+            .. declared
+                .Select(one => new ListedExchange(one.Name, one, topics.GetValueOrDefault(one.Topic ?? "")))
+                .Concat(plain.Select(name => new ListedExchange(name, Declared: null, topics[name])))
+                .OrderBy(exchange => exchange.Name, StringComparer.Ordinal),
+        ];
+    }
+
+    /// <summary>An exchange topic by its own name, or by that of the delayed AMQP exchange that it belongs to.</summary>
     public async Task<ExchangeInfo> RequireAsync(string name)
     {
         if (await FindAsync([name]) is [var found])
             return found;
+        var declared = (await new ManagementClient(admin.Cluster).ExchangesAsync()).FindAll(exchange => exchange.Name == name);
+        if (declared is [{ Topic: { } topic }] && await FindAsync([topic]) is [var delays])
+            return delays;
+        if (declared.Count > 0)
+            throw new AdminException($"{name} is an exchange of AMQP, and not one topic with pending messages.");
         await admin.Cluster.RequireTopicAsync(name);
         // This throws if the user may not see the settings.
         await admin.Configs.ReadAsync(ResourceName.Topic(name), TypeKey);
@@ -133,6 +155,8 @@ public sealed class ExchangeClient(AdminClient admin)
     public async Task ChangeBindingsAsync(string name, string[] bindings, bool adds, bool validateOnly = false)
     {
         var exchange = await RequireAsync(name);
+        if (exchange.Topic.Name != name)
+            throw new AdminException($"{name} is an exchange of AMQP, whose clients change its bindings.");
         if (adds)
             await RequireTargetsAsync(bindings);
         else if (bindings.Except(exchange.Bindings, StringComparer.Ordinal).FirstOrDefault() is { } unknown)
@@ -178,6 +202,9 @@ public sealed record PendingMessage(int Partition, long Offset, string State, lo
             select new PendingMessage(report.Key, one.Offset, one.State, one.DueMs, one.Id, one.Key),
         ];
 }
+
+/// <summary>An exchange of AMQP, an exchange topic, or both: a delayed exchange keeps its messages in a topic.</summary>
+public sealed record ListedExchange(string Name, AmqpExchangeRow? Declared, ExchangeInfo? Topic);
 
 /// <summary>A topic whose records the cluster delivers to other topics.</summary>
 /// <param name="Bindings">Each as TOPIC, or TOPIC:PATTERN.</param>

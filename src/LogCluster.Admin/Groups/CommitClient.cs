@@ -204,6 +204,18 @@ public sealed class CommitClient(Cluster cluster)
         await _queues.WaitForLoadAsync(group, partition);
     }
 
+    /// <summary>Ends the records below these offsets in a share group that is stopped or held. It never moves the group back.</summary>
+    internal async Task EndBelowAsync(string group, IReadOnlyDictionary<TopicPartition, long> ends)
+    {
+        var starts = await _queues.FetchAsync(group);
+        var ahead = ends.Where(end => end.Value > starts.GetValueOrDefault(end.Key).Offset).ToDictionary();
+        if (ahead.Count == 0)
+            return;
+        ThrowIfRefused(group, await _queues.TryAlterAsync(group, ahead));
+        foreach (var partition in ahead.Keys)
+            await _queues.WaitForLoadAsync(group, partition);
+    }
+
     private static void ThrowIfRefused(string group, ErrorCode error)
     {
         if (error == ErrorCode.UnknownMemberId)

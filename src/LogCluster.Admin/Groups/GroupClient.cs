@@ -70,9 +70,12 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     /// <summary>
     /// Describes the groups that it can, and counts the others: the caller may not see them, or they have no coordinator.
     /// </summary>
-    public async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync()
+    public async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync() =>
+        await DescribeVisibleAsync([.. (await ListAsync()).Select(group => group.Group)]);
+
+    /// <summary>The same for some groups.</summary>
+    internal async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync(List<string> names)
     {
-        var names = (await ListAsync()).Select(group => group.Group).ToList();
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
         var groups = new List<GroupDescription?>();
         foreach (var name in names)

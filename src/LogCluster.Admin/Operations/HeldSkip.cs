@@ -17,7 +17,9 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
             return new(skip, Hold: null, skip.Offsets.Warnings);
         // A member that fails at its first record never commits. From the start of a log it misses nothing.
         var hold = await _hold.PlanAsync(isHeld: true, uncommitted: new OffsetPosition.Earliest());
-        var paused = new PlanWarning.GroupPaused([.. hold.FirstCommits.Keys.Where(id => id != partition).Order()]);
+        PlanWarning paused = skip.IsOfQueue
+            ? new PlanWarning.ConsumersPaused()
+            : new PlanWarning.GroupPaused([.. hold.FirstCommits.Keys.Where(id => id != partition).Order()]);
         return new(skip, hold, [.. skip.Offsets.Warnings.Where(warning => warning != running), paused]);
     }
 

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Transactions;
 
@@ -62,6 +63,28 @@ public abstract record PlanWarning
     public sealed record RecordsRepeated(string Topic) : PlanWarning;
 
     public sealed record ProducerFenced(TransactionInfo Transaction) : PlanWarning;
+
+    /// <summary>The operation holds a queue for a moment.</summary>
+    public sealed record ConsumersPaused : PlanWarning;
+
+    public sealed record MessageSkipped : PlanWarning;
+
+    public sealed record RedrivenLettersEnded : PlanWarning;
+
+    /// <param name="KeptCount">The unacknowledged messages, which stay with their consumers.</param>
+    public sealed record MessagesPurged(long Count, long KeptCount) : PlanWarning;
+
+    public sealed record UnacknowledgedMoved(long Count) : PlanWarning;
+
+    /// <param name="MessageCount">Null if it is not known.</param>
+    public sealed record QueueDeleted(string Queue, long? MessageCount, int ConsumerCount) : PlanWarning;
+
+    public sealed record ShareGroupDeleted(string Group, IReadOnlyList<string> Topics) : PlanWarning;
+
+    /// <summary>The operation changes the topic of an AMQP queue.</summary>
+    public sealed record TopicOfQueue(AmqpQueueStorage Queue, bool IsDeleted) : PlanWarning;
+
+    public sealed record ConnectionsClosed(int Count) : PlanWarning;
 
     public sealed record LoginEnds(string User) : PlanWarning;
 }

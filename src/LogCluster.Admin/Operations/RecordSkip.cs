@@ -21,7 +21,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
         {
             var chosen = await ChooseInQueueAsync(partition, offset, cancellation);
             var guard = await OffsetPlan.OfAsync(admin, group, []);
-            return new(chosen, deadLetters, guard with { Warnings = [new PlanWarning.PositionMoves(1, 0), .. guard.Warnings] })
+            return new(chosen, deadLetters, guard with { Warnings = [new PlanWarning.MessageSkipped(), .. guard.Warnings] })
             {
                 IsOfQueue = true,
             };

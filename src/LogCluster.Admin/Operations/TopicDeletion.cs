@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Search;
@@ -20,6 +21,7 @@ public sealed class TopicDeletion(AdminClient admin)
         var exchanges = (await new ExchangeClient(admin).FindAsync()).Where(exchange =>
             names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
         );
+        var queues = await FindQueuesAsync(topics);
         return new(topics)
         {
             Extents = extents,
@@ -27,7 +29,10 @@ public sealed class TopicDeletion(AdminClient admin)
             [
                 new PlanWarning.RecordsDeleted(counts.Sum() ?? 0, counts.Count, IsPartial: counts.Contains(null)),
                 .. topics.Where(topic => topic.IsInternal).Select(topic => new PlanWarning.InternalTopicDeleted(topic.Name)),
-                .. readers.Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
+                .. queues,
+                .. readers
+                    .Where(group => !queues.Exists(one => one.Queue.Group == group.First.Group))
+                    .Select(group => new PlanWarning.OffsetsLost(group.First.Group)),
                 .. omittedCount > 0 ? new PlanWarning[] { new PlanWarning.GroupsUnchecked(omittedCount) } : [],
                 .. gaps
                     .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)
@@ -35,6 +40,13 @@ public sealed class TopicDeletion(AdminClient admin)
                 .. exchanges.Select(exchange => new PlanWarning.ExchangeAffected(exchange.Topic.Name)),
             ],
         };
+    }
+
+    /// <summary>The AMQP queues that would go with these topics. It waits for no leader.</summary>
+    public async Task<List<PlanWarning.TopicOfQueue>> FindQueuesAsync(IReadOnlyList<TopicInfo> topics)
+    {
+        var queues = (await new ManagementClient(admin.Cluster).StorageAsync()).ToLookup(queue => queue.Topic, StringComparer.Ordinal);
+        return [.. topics.SelectMany(topic => queues[topic.Name]).Select(queue => new PlanWarning.TopicOfQueue(queue, IsDeleted: true))];
     }
 
     /// <summary>Deletes as many topics as it can, and returns the outcome for each.</summary>

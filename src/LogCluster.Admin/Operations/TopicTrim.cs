@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
@@ -21,8 +22,12 @@ public sealed class TopicTrim(AdminClient admin)
                 throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {logs.Ends[id]}.");
         }
 
+        var topics = targets.Keys.Select(id => id.Topic).ToHashSet(StringComparer.Ordinal);
         // A log start offset never moves back.
-        return new([.. targets.Keys.Select(id => new OffsetMove(id, logs.Positions[id], Math.Max(logs.Positions[id], targets[id])))]);
+        return new([.. targets.Keys.Select(id => new OffsetMove(id, logs.Positions[id], Math.Max(logs.Positions[id], targets[id])))])
+        {
+            Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
+        };
     }
 
     /// <summary>Trims as many partitions as it can.</summary>
@@ -37,7 +42,15 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     public IReadOnlyList<OffsetMove> Moves { get; } = [.. Partitions.Where(move => move.To > move.From)];
 
     public IReadOnlyList<PlanWarning> Warnings =>
-        Moves.Count == 0 ? [] : [new PlanWarning.RecordsDeleted(Moves.Sum(move => move.To - move.From ?? 0), Moves.Count)];
+        Moves.Count == 0
+            ? []
+            :
+            [
+                new PlanWarning.RecordsDeleted(Moves.Sum(move => move.To - move.From ?? 0), Moves.Count),
+                .. Queues.Select(queue => new PlanWarning.TopicOfQueue(queue, IsDeleted: false)),
+            ];
+
+    internal IReadOnlyList<AmqpQueueStorage> Queues { get; init; } = [];
 }
 
 /// <summary>The number of partitions that were to be trimmed, and the reason for each that was not.</summary>

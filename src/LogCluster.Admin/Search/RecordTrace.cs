@@ -42,7 +42,7 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
         var retries = (await admin.Cluster.DescribeAsync(null)).Topics.Keys.Where(name =>
             name.Contains("retry", StringComparison.OrdinalIgnoreCase)
         );
-        retries = retries.Concat((await new AmqpReader(admin.Cluster).DeadLetterTopicsAsync()).Select(queue => queue.Topic));
+        retries = retries.Concat((await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Select(queue => queue.Topic));
         _failureTopics = [.. retries.Union(await new DeadLetterClient(admin).FindTopicsAsync(), StringComparer.Ordinal)];
         var steps = new List<TraceStep>();
         for (var next = 0; next < copies.Count; next++)

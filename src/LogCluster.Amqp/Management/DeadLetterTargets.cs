@@ -7,7 +7,10 @@ namespace LogCluster.Amqp.Management;
 /// </summary>
 internal static class DeadLetterTargets
 {
-    public static ManagementResponse List(ApiCall call)
+    public static ManagementResponse List(ApiCall call) =>
+        call.Many(Find(call), queue => new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Options.DeadLetterExchange is null });
+
+    public static IEnumerable<AmqpQueue> Find(ApiCall call)
     {
         var entries = call.Visible<Destination>(host: null);
         var targets = entries
@@ -23,9 +26,7 @@ internal static class DeadLetterTargets
             }
         }
 
-        return call.Many(reached.OfType<AmqpQueue>().Where(queue => queue.Record.OwnsTopic), queue =>
-            new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Options.DeadLetterExchange is null }
-        );
+        return reached.OfType<AmqpQueue>().Where(queue => queue.Record.OwnsTopic);
     }
 
     private static Destination? EntryOf(AmqpQueue queue, ApiCall call) =>

@@ -23,7 +23,7 @@ internal sealed class ExchangeCalls(ApiCall call)
         var row = DefinitionOf(exchange);
         if (exchange.Policy is { } policy)
             row["policy"] = policy.Record.Name;
-        if (call.Topology.DelayTopicOf(exchange) is { } topic)
+        if (call.Topology.DelayQueueOf(exchange)?.Record.DelayTopic is { } topic)
             row["topic"] = topic;
         return row;
     }

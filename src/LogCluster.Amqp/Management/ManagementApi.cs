@@ -18,6 +18,8 @@ internal static class ManagementApi
             // Tools ask this before they look at any group, so it must not wait for a topology that has no leader.
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);
+            if (request.Method == "GET" && call.Path is ["queue-names"])
+                return new QueueCalls(call).ListStorage();
             await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
             if (call.Path is (["users" or "permissions", ..] and not [.., "topic-permissions"]) or ["vhosts", _, "permissions"])
                 throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls");
@@ -104,6 +106,8 @@ internal static class ManagementApi
             ["channels"] or ["vhosts", _, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host, connectionName: null),
             ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),
             ["definitions" or "all-configuration"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
+            // Our own list, which declares no standard exchange and so needs no right in any virtual host.
+            ["declared-exchanges"] => call.Many(call.Visible<AmqpExchange>(host: null), new ExchangeCalls(call).RowOf),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
             _ => MissingFeatures.Read(call),
         };

@@ -63,14 +63,31 @@ internal sealed class QueueCalls(ApiCall call)
             call.Node.Config.AmqpVirtualHosts.Select(host => call.Find(host, name, isQueue: true))
                 .OfType<AmqpQueue>()
                 .Where(queue => !queue.IsInMemory),
-            queue =>
-                new()
-                {
-                    ["vhost"] = queue.VirtualHost,
-                    ["topic"] = queue.Record.Topic,
-                    ["group"] = queue.Record.Resource,
-                }
+            StorageOf
         );
+
+    /// <summary>Our own call: the same for all durable queues, and for the hidden ones of delayed exchanges.</summary>
+    public ManagementResponse ListStorage()
+    {
+        var ends = DeadLetterTargets.Find(call).Where(queue => queue.Options.DeadLetterExchange is null).ToHashSet();
+        var hidden = call.Visible<AmqpExchange>(host: null).Select(call.Topology.DelayQueueOf).OfType<AmqpQueue>();
+        return call.Many(call.Visible<AmqpQueue>(host: null).Where(queue => !queue.IsInMemory).Concat(hidden), queue =>
+        {
+            var row = StorageOf(queue);
+            row["dead_letters"] = ends.Contains(queue);
+            row["hidden"] = queue.IsDelayQueue;
+            return row;
+        });
+    }
+
+    private static JsonObject StorageOf(AmqpQueue queue) =>
+        new()
+        {
+            ["vhost"] = queue.VirtualHost,
+            ["name"] = queue.Name,
+            ["topic"] = queue.Record.Topic,
+            ["group"] = queue.Record.Resource,
+        };
 
     /// <summary>As in RabbitMQ, a queue that is down has no counts, so that no script takes it for empty.</summary>
     private JsonObject RowOf(AmqpQueue queue, List<SurveyResult.LeaderFacts> leaders)

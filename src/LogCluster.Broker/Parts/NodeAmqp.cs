@@ -55,12 +55,24 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
     public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);
 
-    /// <summary>The same for a client of Kafka's protocol, which only reads. It starts no AMQP in a cluster without it.</summary>
-    public async Task<(int Status, ReadOnlyMemory<byte> Json)> ReadAsync(Caller caller, string path)
+    /// <summary>
+    /// The same for a client of Kafka's protocol, which may change only queues, exchanges, bindings and connections. It starts no AMQP on a
+    /// node without it, and only a declaration creates the topology.
+    /// </summary>
+    public async Task<(int Status, ReadOnlyMemory<byte> Json)> ManageForToolAsync(
+        Caller caller,
+        string method,
+        string path,
+        ReadOnlyMemory<byte> body
+    )
     {
-        if (_built is not { } service || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+        if (_built is not { } service)
             return default;
-        var response = await new AmqpNode(service).ManageAsync(new(caller, "GET", path));
+        var request = new ManagementRequest(caller, method, path) { ReadBodyAsync = () => Task.FromResult(body) };
+        var isServed =
+            (method == "GET" || request.Path is ["queues" or "exchanges" or "bindings" or "connections", ..])
+            && (method == "PUT" || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is not null);
+        var response = isServed ? await new AmqpNode(service).ManageAsync(request) : ManagementResponse.Missing;
         return (response.Status, response.Body);
     }
 

@@ -12,20 +12,21 @@ namespace LogCluster.KafkaApi.Cluster;
 /// DescribeCluster 0-2 (KIP-700). A broker lists the brokers, from version 2 on also fenced ones if asked. A controller lists the
 /// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
-/// <param name="readAmqp">Serves a GET of the management API of AMQP.</param>
+/// <param name="manageAmqp">Serves a call of the management API of AMQP, given its method, its path and its body.</param>
 public sealed class DescribeClusterHandler(
     MetadataCache metadata,
     RaftDriver raft,
     AdvertisedListeners advertised,
     TrafficHistory traffic,
     ControllerPrograms programs,
-    Func<Caller, string, Task<(int Status, ReadOnlyMemory<byte> Json)>> readAmqp,
+    Func<Caller, string, string, ReadOnlyMemory<byte>, Task<(int Status, ReadOnlyMemory<byte> Json)>> manageAmqp,
     string clusterId,
     bool isController
 ) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
 {
     private const sbyte BrokersEndpointType = 1;
     private const sbyte ControllersEndpointType = 2;
+    private const int AmqpBodyBytesMax = 2 << 20;
 
     private sbyte OwnEndpointType => isController ? ControllersEndpointType : BrokersEndpointType;
 
@@ -41,6 +42,8 @@ public sealed class DescribeClusterHandler(
     {
         if (request.EndpointType != OwnEndpointType)
             return Reject(request.EndpointType, context.Version);
+        // The buffer of the request goes back at the first wait. A body that is cut off here is refused, since it is no JSON.
+        var body = request.AmqpBody[..Math.Min(request.AmqpBody.Length, AmqpBodyBytesMax)].ToArray();
         var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = clusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
@@ -53,7 +56,9 @@ public sealed class DescribeClusterHandler(
         else
             AddBrokers(response, request.IncludeFencedBrokers, context);
         if (request.AmqpPath.Length > 0)
-            (response.AmqpStatus, response.AmqpJson) = await readAmqp(context.Caller, request.AmqpPath);
+            (response.AmqpStatus, response.AmqpJson) = await manageAmqp(context.Caller, "GET", request.AmqpPath, default);
+        else if (request.AmqpChange.Split(' ', 2) is [var method, var path])
+            (response.AmqpStatus, response.AmqpJson) = await manageAmqp(context.Caller, method, path, body);
         return response;
     }
 

@@ -118,11 +118,11 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
             return (_state.Find(queue) as AmqpQueue)?.Options.Declaration;
     }
 
-    /// <summary>The topic with the pending messages of an exchange; null unless it delays.</summary>
-    public string? DelayTopicOf(AmqpExchange exchange)
+    /// <summary>The hidden queue with the pending messages of an exchange; null unless it delays.</summary>
+    public AmqpQueue? DelayQueueOf(AmqpExchange exchange)
     {
         lock (_lock)
-            return exchange.DelayQueue is { } name ? _state.FindQueue(exchange.VirtualHost, name)?.Record.DelayTopic : null;
+            return exchange.DelayQueue is { } name ? _state.FindQueue(exchange.VirtualHost, name) : null;
     }
 
     public List<(Destination Source, BindingRecord Record)> BindingsTo(Destination target)

@@ -17,6 +17,9 @@ public static class GroupJudge
     /// <summary>A lag counts as growing for so many windows after the last record.</summary>
     private const int GrowthWindows = 10;
 
+    /// <summary>The same for a queue. Many have no consumers on purpose, such as those for dead letters.</summary>
+    private const int QueueGrowthWindows = 3;
+
     /// <param name="memory">It includes the sample.</param>
     public static GroupVerdict Judge(GroupSample group, GroupMemory memory)
     {
@@ -157,7 +160,8 @@ public static class GroupJudge
             var awaitsTurn = member is not null && busyMembers.Contains(member.Id);
             if (HasReader)
                 return awaitsTurn || HasNewMember(group, memory) ? Condition.Behind : Condition.Stuck;
-            var grows = _track.GrownAtMs > 0 && group.AtMs - _track.GrownAtMs < GrowthWindows * memory.WindowMs;
+            var windows = partition.WaitingCount is null ? GrowthWindows : QueueGrowthWindows;
+            var grows = _track.GrownAtMs > 0 && group.AtMs - _track.GrownAtMs < windows * memory.WindowMs;
             return group.Members.Count == 0 && grows && partition.Lag.Committed is not null ? Condition.NoMembers : Condition.Stopped;
         }
 

@@ -33,7 +33,7 @@ internal static partial class NodeConsole
             if (address.Host.Length == 0 && access.Kind == LoginKind.None)
                 address = address with { Host = "127.0.0.1" };
             var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.ConsoleListener!) with { Address = address };
-            var name = config.ConsoleName is { Length: > 0 } given ? given : node.ClusterId;
+            var name = config.ConsoleName is { Length: > 0 } given ? given : ConsoleSettings.NameFor(node.ClusterId);
             server = new(
                 endpoint,
                 access,

@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Operations;
 using LogCluster.Core.Security;
 using LogCluster.WebConsole.Sessions;
 
@@ -25,7 +26,7 @@ internal static class ConsoleApi
         FanOutApi.Map(api);
         DeadLetterApi.Map(api);
         ExchangeApi.Map(api);
-        AmqpApi.Map(api);
+        QueueApi.Map(api);
         TransactionApi.Map(api);
         AccessApi.Map(api);
     }
@@ -55,6 +56,8 @@ internal enum Exemption
 [JsonSerializable(typeof(Outcome))]
 [JsonSerializable(typeof(MovePlan))]
 [JsonSerializable(typeof(Preview))]
+[JsonSerializable(typeof(NewMessage))]
+[JsonSerializable(typeof(NewQueue))]
 [JsonSerializable(typeof(NewRecord))]
 [JsonSerializable(typeof(NewTopic))]
 [JsonSerializable(typeof(QuotaRow))]
@@ -62,8 +65,11 @@ internal enum Exemption
 [JsonSerializable(typeof(RecordRow))]
 [JsonSerializable(typeof(TraceRow[]))]
 [JsonSerializable(typeof(View<Acl[]>))]
-[JsonSerializable(typeof(View<AmqpLists>))]
-[JsonSerializable(typeof(View<AmqpQueueDetails>))]
+[JsonSerializable(typeof(View<AmqpConnectionRow[]>))]
+[JsonSerializable(typeof(View<AmqpQueueStorage[]>))]
+[JsonSerializable(typeof(View<MessageList>))]
+[JsonSerializable(typeof(View<QueueRow>))]
+[JsonSerializable(typeof(View<QueueRow[]>))]
 [JsonSerializable(typeof(View<CheckRow[]>))]
 [JsonSerializable(typeof(View<ConfigRow[]>))]
 [JsonSerializable(typeof(View<ExchangeDetails>))]

@@ -66,7 +66,7 @@ internal static class DeadLetterApi
             RowsOf(await new DeadLetterClient(admin).CountAsync(new(topic, new(origin, group, reason)), aborted))
         );
 
-    private static DeadLetterRow[] RowsOf(IEnumerable<DeadLetterCount> counts) =>
+    internal static DeadLetterRow[] RowsOf(IEnumerable<DeadLetterCount> counts) =>
         [
             .. counts
                 .Take(KindsMax)

@@ -1,4 +1,5 @@
 using LogCluster.Admin;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
@@ -21,7 +22,7 @@ internal static class GroupApi
         api.MapGet("/group/history", HistoryAsync).WithSummary("Resets, deletions and the last commits, oldest first.");
         api.MapGet("/group/reset", PlanResetAsync).WithSummary("Previews a reset.");
         api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or held.");
-        api.MapGet("/group/skip", PlanSkipAsync).WithSummary("Previews a skip of the next record in a partition.");
+        api.MapGet("/group/skip", PlanSkipAsync).WithSummary("Previews a skip of the next record in a partition, or of any in a queue.");
         api.MapPost("/group/skip", SkipAsync).WithSummary("Skips the next record, which must have this offset. A running group pauses.");
         api.MapGet("/group/undo", PlanUndoAsync).WithSummary("Previews an undo of the last reset or deletion.");
         api.MapPost("/group/undo", UndoAsync).WithSummary("Takes back the last change, which must have this time.");
@@ -122,12 +123,13 @@ internal static class GroupApi
         string name,
         string topic,
         int partition,
+        long? offset,
         string? deadLetters,
         CancellationToken aborted
     ) =>
         session.CallAsync(async admin =>
         {
-            var plan = await new HeldSkip(admin, name, new(topic, partition), deadLetters).PlanAsync(offset: null, aborted);
+            var plan = await new HeldSkip(admin, name, new(topic, partition), deadLetters).PlanAsync(offset, aborted);
             return Preview.Of(plan.Warnings, plan.Skip.Offsets.Moves) with { Record = RecordApi.ListedRowOf(plan.Skip.Record) };
         });
 
@@ -146,7 +148,9 @@ internal static class GroupApi
             var plan = await skip.PlanAsync(offset, aborted);
             await skip.ApplyAsync(plan);
             var staysHeld = plan.Hold is null && await admin.Notes.FetchAsync(name) is { IsHeld: true };
-            return $"Skipped offset {offset} of {topic}-{partition}.{(staysHeld ? $" {name} stays held until you release it." : "")}";
+            var queue = await FindQueueAsync(admin, name);
+            return $"Skipped offset {offset} of {queue ?? $"{topic}-{partition}"}."
+                + (staysHeld ? $" {queue ?? name} stays held until you release it." : "");
         });
 
     private static Task<Preview> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
@@ -176,10 +180,15 @@ internal static class GroupApi
         {
             var hold = new GroupHold(admin, name);
             var hasChanged = await hold.ApplyAsync(await hold.PlanAsync(isHeld));
-            return isHeld ? $"Holding {name}."
-                : hasChanged ? $"Released {name}."
-                : $"{name} was not held.";
+            var title = await FindQueueAsync(admin, name) ?? name;
+            return isHeld ? $"Holding {title}."
+                : hasChanged ? $"Released {title}."
+                : $"{title} was not held.";
         });
+
+    /// <summary>The name of the AMQP queue that a group belongs to; null for other groups.</summary>
+    private static async Task<string?> FindQueueAsync(AdminClient admin, string group) =>
+        (await new ManagementClient(admin.Cluster).StorageAsync()).Find(queue => queue.Group == group)?.Name;
 }
 
 /// <summary>A group with its lag and its verdict. The type is classic, consumer, streams or share.</summary>

@@ -210,7 +210,10 @@ internal static class RecordApi
             record.SizeBytes,
             shown.SizeBytes == record.SizeBytes,
             record.Producer is { IsTransactional: true },
-            DeadLetter.Of(shown).Topic
+            DeadLetter.Of(shown).Topic,
+            headersMax == 0
+                ? []
+                : [.. QueueText.PropertiesOf(record.Headers).Take(headersMax).Select(one => new Property(one.Name, one.Text))]
         );
     }
 
@@ -242,8 +245,12 @@ public sealed record RecordRow(
     int SizeBytes,
     bool IsWhole,
     bool IsTransactional,
-    string? Origin
+    string? Origin,
+    Property[] Properties
 );
+
+/// <summary>A property or a typed header of an AMQP message. Tables and arrays are JSON.</summary>
+public sealed record Property(string Name, string Text);
 
 public sealed record Header(string Name, byte[]? Value);
 

@@ -19,6 +19,7 @@ internal static class Remedies
     public static Remedy[] Of(Finding? finding) =>
         finding switch
         {
+            Finding.GroupUnwell { Group: { Description.IsQueue: true } queue } => [.. Of(queue), ForQueue(RemedyKind.ShowQueue, queue)],
             Finding.GroupUnwell f => [.. Of(f.Group), new(RemedyKind.ShowGroup, Name: f.Group.Description.Group)],
             Finding.UnderReplicated f => Moves(f.Partitions),
             Finding.BelowMinInSync f => Moves(f.Partitions),
@@ -49,6 +50,8 @@ internal static class Remedies
 
     public static Remedy[] Of(DiagnosedGroup diagnosed)
     {
+        if (diagnosed.Description.IsQueue && OfQueue(diagnosed) is { } own)
+            return own;
         var remedies = Of(diagnosed.Verdict, diagnosed.Transaction?.TransactionalId);
         if (diagnosed is not { FannedOutTopic: { } topic, Description.Group: var group })
             return remedies;
@@ -75,7 +78,7 @@ internal static class Remedies
         var toEnd = new Remedy(RemedyKind.Reset, topic, Name: group, Value: "latest");
         return verdict.Condition switch
         {
-            // A queue skips a record by itself, and may delete for good what a reset has passed.
+            // A queue may delete for good what a reset has passed.
             Condition.Stuck or Condition.Crashing or Condition.TooSlow or Condition.NoMembers when worst.WaitingCount is not null =>
             [
                 records,
@@ -122,6 +125,25 @@ internal static class Remedies
         bool Says(params string[] phrases) => phrases.Any(phrase => clause.StartsWith(phrase, StringComparison.Ordinal));
     }
 
+    /// <summary>
+    /// Null where the buttons of any group fit. Only a loop gets a skip: a consumer that hangs would hang with the next one.
+    /// </summary>
+    private static Remedy[]? OfQueue(DiagnosedGroup queue) =>
+        queue switch
+        {
+            { Verdict.Condition: Condition.Held } => [new(RemedyKind.ReleaseQueue, Name: queue.Description.Group)],
+            { Verdict: { Condition: Condition.Stuck, Partitions: [var worst, ..] }, Figures.RedeliverRate: > 0 } =>
+            [
+                new(RemedyKind.SkipMessage, worst.Sample.Id.Topic, worst.Sample.Id.Partition, queue.Description.Group),
+            ],
+            { Verdict.Condition: Condition.Stopped or Condition.NoMembers, Declared.HoldsDeadLetters: true }
+                when PartitionLag.TotalOf(queue.Lags) > 0 => [ForQueue(RemedyKind.RedriveQueue, queue)],
+            _ => null,
+        };
+
+    private static Remedy ForQueue(RemedyKind kind, DiagnosedGroup queue) =>
+        new(kind, Name: queue.Declared?.Name ?? queue.Description.Group, Value: queue.Declared?.Vhost ?? "");
+
     /// <summary>Without a value, the form begins with the present one.</summary>
     private static Remedy Configure(string topic, string key, string value = "") =>
         new(RemedyKind.Configure, topic, Name: key, Value: value);
@@ -148,8 +170,8 @@ internal static class Remedies
 
 /// <summary>A button beside a diagnosis, with the values that fill its form.</summary>
 /// <param name="Partition">Null for all those of the topic.</param>
-/// <param name="Name">A group, a transactional id, a broker, or the key of a setting.</param>
-/// <param name="Value">A position, a list of brokers, the value of that setting, or the settings of a new topic.</param>
+/// <param name="Name">A group, a queue, a transactional id, a broker, or the key of a setting.</param>
+/// <param name="Value">A position, a list of brokers, a virtual host, the value of that setting, or the settings of a new topic.</param>
 public sealed record Remedy(RemedyKind Kind, string Topic = "", int? Partition = null, string Name = "", string Value = "");
 
 public enum RemedyKind
@@ -169,6 +191,10 @@ public enum RemedyKind
     ChooseDeadLetterTopic,
     Grant,
     TakeOver,
+    SkipMessage,
+    ReleaseQueue,
+    RedriveQueue,
+    ShowQueue,
     ShowRecords,
     ShowPartitions,
     ShowGroup,

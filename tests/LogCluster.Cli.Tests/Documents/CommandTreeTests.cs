@@ -9,7 +9,7 @@ public sealed partial class CommandTreeTests
 {
     /// <summary>The last words of the commands that only read.</summary>
     private const string Readers =
-        "list describe analyze moves consume search trace diagnose lag peek history export show pending queues exchanges bindings "
+        "list describe analyze moves consume search trace diagnose lag peek history export show pending "
         + "consumers connections find-hanging health console logdirs check dump verify bundle completion";
 
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
@@ -32,6 +32,10 @@ public sealed partial class CommandTreeTests
         ("produce", "old"),
         ("groups hold", "free"),
         ("groups release", "held"),
+        ("queues create", "new"),
+        ("queues publish", "workers"),
+        ("queues hold", "workers"),
+        ("queues release", "workers"),
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
         ("exchanges unbind", "old.delayed old"),
@@ -91,6 +95,7 @@ public sealed partial class CommandTreeTests
         await logctl.LinesAsync("offsets commit free --offset old:0=0 --execute");
         await logctl.LinesAsync("offsets commit held --offset old:0=0 --execute");
         await logctl.LinesAsync("groups hold held");
+        await logctl.LinesAsync("queues create workers --topic old");
         await logctl.LinesAsync("users create old --generate");
         await logctl.LinesAsync("acls add old read topic/secret --execute");
         var before = await StateAsync();

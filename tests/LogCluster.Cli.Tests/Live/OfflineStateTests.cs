@@ -48,7 +48,9 @@ public sealed class OfflineStateTests
         [$"deadletters show {Letters}", "count as open"],
         ["exchanges describe", "orders.delayed"],
         ["exchanges pending orders.delayed", "later"],
-        ["amqp queues", Readers],
+        ["queues list", Readers, Workers, NoQueue],
+        [$"queues describe {Workers}", "cannot be judged: its state", NoQueue],
+        ["queues connections"],
         ["txn list", Copier, NoTransactions],
         [$"txn describe {Copier}", "orders"],
         ["txn find-hanging", "some partitions have no leader"],
@@ -73,8 +75,18 @@ public sealed class OfflineStateTests
         ["/api/topics/{topic}/deletion"] = [Readers, "__consumer_offsets-1"],
         ["/api/groups"] = [Readers, NoGroups, NoQueue],
         ["/api/group"] = ["jobs", NoQueue],
+        ["/api/queues"] = [Readers, Workers, NoQueue],
         ["/api/transactions"] = [Copier, NoTransactions],
     };
+
+    /// <summary>These need a connection, or the log of a queue, which the temporary one of this test lacks.</summary>
+    private static readonly string[] UntriedPages =
+    [
+        "/api/connections/closing",
+        "/api/queue/messages",
+        "/api/queue/emptying",
+        "/api/queue/redrive",
+    ];
 
     [Fact]
     public async Task Commands_and_pages_show_what_they_can_and_name_what_is_offline()
@@ -111,11 +123,14 @@ public sealed class OfflineStateTests
         var described = JsonElement.Parse(
             await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src/LogCluster.WebConsole/openapi.json"))
         );
-        foreach (var page in described.GetProperty("paths").EnumerateObject().Where(path => path.Value.TryGetProperty("get", out _)))
+        foreach (var page in described.GetProperty("paths").EnumerateObject().Where(IsTried))
             await CheckAsync(page.Name, TextsOfPages.GetValueOrDefault(page.Name, []), () =>
                 console.CallAsync(HttpMethod.Get, AddressOf(page.Name, startedMs))
             );
         Assert.True(faults.Count == 0, string.Join('\n', faults));
+
+        static bool IsTried(JsonProperty path) =>
+            path.Value.TryGetProperty("get", out _) && !UntriedPages.Contains(path.Name, StringComparer.Ordinal);
 
         async Task CheckAsync(string name, string[] texts, Func<Task<string>> read)
         {

@@ -17,18 +17,23 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         await client.PublishAsync("orders", "next");
         await HoldOneAsync(client, "orders");
 
-        await UntilAsync("orders 1 1 1 shop.orders-queue", "amqp queues --vhost shop", "queue", "ready", "unacked", "consumers", "topic");
-        await UntilAsync("orders; order.*", "amqp bindings --vhost shop", "key");
-        await UntilAsync("orders 1", "amqp consumers --vhost shop", "queue", "prefetch");
-        await UntilAsync("till", "amqp connections --vhost shop", "client");
-        await UntilAsync("held; next", "amqp peek orders --vhost shop", "value");
-        await UntilAsync("1", "search shop.orders-queue --text next", "offset");
+        await UntilAsync("orders 1 1 1", "queues list --vhost shop", "queue", "ready", "unacked", "consumers");
+        Assert.Matches("shop.orders-queue +amq.topic:order", await Logctl("queues describe orders").OutputAsync());
+        await UntilAsync("1", "queues consumers orders", "prefetch");
+        await UntilAsync("till", "queues connections --vhost shop", "client");
+        await UntilAsync("held; next", "queues peek orders --vhost shop", "value");
+        await UntilAsync("1", "search orders --text next", "offset");
         Assert.False((await client.Channel.BasicGetAsync("orders", autoAck: true))!.Redelivered);
         await Wait.UntilAsync(async () =>
         {
             await client.PublishAsync("orders", "more");
-            return await ReadAsync("amqp queues --vhost shop", "publishRate") is not ("0" or "");
+            return await ReadAsync("queues list --vhost shop", "publishRate") is not ("0" or "");
         });
+
+        await Logctl("queues close till").RunAsync();
+        Assert.True(client.Connection.IsOpen);
+        await Logctl("queues close till --execute").RunAsync();
+        await Wait.UntilAsync(() => !client.Connection.IsOpen);
     }
 
     [Fact]
@@ -43,8 +48,39 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         await client.PublishAsync("jobs", "never done");
         await client.PublishAsync("pause", "later");
         await UntilAsync("jobs-queue Stuck; pause-queue Waiting", "groups diagnose jobs pause", "group", "verdict");
+        Assert.Matches("^jobs is stuck .* a consumer hangs", await ReadAsync("queues describe jobs", "sentence"));
         await client.Channel.BasicCancelAsync(consumer);
         await Wait.ForAsync(() => ReadAsync("groups diagnose jobs", "verdict"), verdict => verdict is "NoMembers" or "Stopped");
+    }
+
+    [Fact]
+    public async Task A_loop_of_requeues_is_named_and_its_message_is_parked_and_sent_back()
+    {
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.DeclareAsync("kept");
+        await client.DeclareAsync("prints");
+        Dictionary<string, object?> headers = new()
+        {
+            ["pages"] = 3,
+            ["trays"] = new List<object?> { "upper", true },
+        };
+        await client.PublishAsync("prints", "poison", properties: new() { ContentType = "text/plain", Headers = headers });
+        var worker = new AsyncEventingBasicConsumer(client.Channel);
+        worker.ReceivedAsync += async (_, delivery) =>
+        {
+            await RealTime.PassAsync(TimeSpan.FromMilliseconds(100));
+            await client.Channel.BasicNackAsync(delivery.DeliveryTag, multiple: false, requeue: true);
+        };
+        var tag = await client.Channel.BasicConsumeAsync("prints", autoAck: false, worker);
+
+        await UntilAsync("logctl queues skip prints", "queues describe prints", "next");
+        await Logctl("queues skip prints --dead-letter kept --execute").RunAsync();
+        await UntilAsync("0 0", "queues describe prints", "ready", "unacked");
+        Assert.Contains("""amqp.content_type=text/plain,pages=3,trays=["upper",true]""", await Logctl("queues peek kept").OutputAsync());
+        await client.Channel.BasicCancelAsync(tag);
+        Assert.Equal("prints 1", await ReadAsync("queues redrive kept --execute", "origin", "messages"));
+        await UntilAsync("0", "queues describe kept", "ready");
+        Assert.Equal("text/plain", (await client.Channel.BasicGetAsync("prints", autoAck: true))!.BasicProperties.ContentType);
     }
 
     [Fact]
@@ -57,6 +93,8 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
 
         Assert.Equal("high", await client.GetAsync("ranked"));
         await UntilAsync("2 1", "groups diagnose ranked --partitions", "end", "lag");
+        await client.DeclareAsync("unranked");
+        Assert.Contains("would repeat them", (await Logctl("queues move ranked unranked --execute").TryAsync()).Errors);
     }
 
     [Fact]
@@ -78,12 +116,17 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         }
 
         Assert.Contains("Rejected", await Logctl("deadletters list").OutputAsync());
-        await Logctl("deadletters redrive parked-queue --execute").RunAsync();
+        Assert.Matches(
+            """x-death=.{"count":1,"reason":"rejected","queue":"mails","time":"20""",
+            await Logctl("queues peek parked").OutputAsync()
+        );
+        await UntilAsync("parked holds 1 dead letter.", "queues describe parked", "sentence");
+        await Logctl("deadletters redrive parked --execute").RunAsync();
         await Logctl("deadletters redrive parked-queue --execute").RunAsync();
 
         Assert.Equal("poison", await client.GetAsync("mails"));
         Assert.Null(await client.GetAsync("mails"));
-        Assert.Matches("parked-queue:0:1 failed.*mails-queue:0:2 redriven", await ReadAsync("trace mails-queue:0:1", "record", "event"));
+        Assert.Matches("parked-queue:0:1 failed.*mails-queue:0:2 redriven", await ReadAsync("trace mails:0:1", "record", "event"));
     }
 
     [Fact]
@@ -103,9 +146,10 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
             default(ReadOnlyMemory<byte>)
         );
 
-        Assert.Contains("later later-delayed", await ReadAsync("amqp exchanges", "exchange", "topic"));
-        Assert.DoesNotContain("later", await ReadAsync("amqp queues", "queue"));
-        await UntilAsync("reminder", "exchanges pending later-delayed", "key");
+        Assert.Equal("later / x-delayed-message", await ReadAsync("exchanges list later", "exchange", "vhost", "type"));
+        Assert.DoesNotContain("later-delayed", await ReadAsync("exchanges list", "exchange"));
+        Assert.DoesNotContain("later", await ReadAsync("queues list", "queue"));
+        await UntilAsync("reminder", "exchanges pending later", "key");
     }
 
     [Fact]
@@ -118,6 +162,7 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         Assert.Equal("-1", await ReadAsync("config describe topic/billing --key retention.ms", "value"));
         Assert.Contains("AMQP queue", (await Logctl("config alter topic/billing --set retention.ms=1s").TryAsync()).Errors);
         Assert.Contains("AMQP queue", (await Logctl("topics trim billing-queue --to latest --execute").TryAsync()).Errors);
+        Assert.Contains("The AMQP queue billing goes", (await Logctl("topics delete billing-queue").TryAsync()).Errors);
         await Logctl("offsets reset billing --topic billing --to latest --execute").OutputAsync();
         Assert.Equal("billing-queue billing-queue 1", await ReadAsync("offsets list billing", "group", "topic", "offset"));
 

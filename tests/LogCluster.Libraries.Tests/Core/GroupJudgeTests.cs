@@ -80,6 +80,25 @@ public sealed class GroupJudgeTests
         Assert.Equal(Condition.Stuck, Course(2, (second, index) => (index == 0 ? 5 : second * 100, (second + 5) * 100))[^1]);
     }
 
+    [Theory]
+    [InlineData(true, 300, Condition.NoMembers)]
+    [InlineData(true, 900, Condition.Stopped)]
+    [InlineData(false, 900, Condition.NoMembers)]
+    public void A_queue_that_has_stood_for_a_quarter_of_an_hour_does_not_grow(bool isQueue, int seconds, Condition expected)
+    {
+        var (memory, condition) = (new GroupMemory(120_000), Condition.Unknown);
+        for (var second = 0L; second <= seconds; second += 15)
+        {
+            var end = second == 0 ? 0 : 4;
+            var partition = new PartitionSample(PartitionLag.Of(new("parked", 0), 0, 0, end), 0, end) { WaitingCount = isQueue ? 0 : null };
+            var sample = new GroupSample("parked", 1_000_000_000 + (second * 1000), [], [partition]);
+            memory = memory.After(sample);
+            condition = GroupJudge.Judge(sample, memory).Condition;
+        }
+
+        Assert.Equal(expected, condition);
+    }
+
     private static List<Condition> Course(Func<long, long?> committed, Func<long, long> end, Func<long, string?>? joining = null) =>
         Course(1, (second, _) => (committed(second), end(second)), joining);
 

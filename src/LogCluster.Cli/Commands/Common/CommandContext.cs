@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using LogCluster.Admin;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Output;
@@ -125,6 +126,8 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     /// <summary>The topic that the user may have meant, or how to create this one.</summary>
     public async Task<string> SuggestTopicAsync(string topic)
     {
+        if (await new ManagementClient(Cluster).FindStorageAsync(topic) is { } queue)
+            return $" It is a queue, whose topic is {queue.Topic}. See: logctl queues --help";
         var known = (await Cluster.DescribeAsync(null)).Topics.Values.Where(other => !other.IsInternal).Select(other => other.Name);
         return NearestWord.Suggest(topic, known) is { Length: > 0 } suggestion ? suggestion
             : parsed.CommandResult.Command.Name == "produce" ? $" To create it: logctl topics create {topic}"

@@ -1,13 +1,15 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
+using LogCluster.Admin.Groups;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Lets the name of an AMQP queue stand for its group and its topic, where no group and no topic has that name.</summary>
+/// <summary>Lets the name of an AMQP queue stand for its group and its topic, where none has that name itself.</summary>
 internal sealed class QueueNames(AdminClient admin)
 {
     private readonly Dictionary<string, AmqpQueueStorage?> _found = new(StringComparer.Ordinal);
+    private List<AmqpQueueStorage>? _all;
 
     public async Task<string> GroupAsync(string name) => (await FindAsync(name))?.Group ?? name;
 
@@ -23,6 +25,47 @@ internal sealed class QueueNames(AdminClient admin)
     public async Task<string> GroupForAsync(string name, IEnumerable<string> topics) =>
         await FindAsync(name) is { } queue && topics.All(topic => topic == queue.Topic) ? queue.Group : name;
 
+    /// <param name="host">A queue of this virtual host comes first, even before a topic.</param>
+    public async Task<string> TopicAsync(string name, string host = "")
+    {
+        if (host.Length > 0 && (await AllAsync()).Find(queue => queue.Vhost == host && queue.Name == name) is { } near)
+            return near.Topic;
+        return (await admin.Cluster.DescribeCachedAsync([name])).Topics.ContainsKey(name)
+            ? name
+            : (await new ManagementClient(admin.Cluster).FindStorageAsync(name))?.Topic ?? name;
+    }
+
+    /// <summary>For an option that may be missing.</summary>
+    public async Task<string?> OptionalTopicAsync(string? name) => name is null ? null : await TopicAsync(name);
+
+    public async Task<string[]> TopicsAsync(string[] names)
+    {
+        var topics = new List<string>();
+        foreach (var name in names)
+            topics.Add(await TopicAsync(name));
+        return [.. topics];
+    }
+
+    /// <summary>The way back: the name of the queue that has this topic, or else that of the topic.</summary>
+    public async Task<string> NameOfTopicAsync(string topic) =>
+        (await AllAsync()).FindAll(queue => queue.Topic == topic) is [var only] ? only.Name : topic;
+
+    /// <summary>Says on stderr which of these groups belong to queues, because their consumers do not count as members.</summary>
+    public async Task NoteGroupsAsync(IEnumerable<GroupDescription> groups)
+    {
+        foreach (var group in groups.Where(group => group.IsQueue))
+        {
+            if ((await AllAsync()).Find(queue => queue.Group == group.Group) is not { } owner)
+                continue;
+            var words = QueueText.WordsFor(owner.Name, owner.Vhost);
+            CommandContext.Errors.WriteLine(
+                SafeText.Escape(
+                    $"{group.Group} is the AMQP queue {owner.Name}, whose consumers are no members. See: logctl queues describe {words}"
+                )
+            );
+        }
+    }
+
     /// <summary>Puts the topics of queues into a <see cref="TopicSelection"/>.</summary>
     public async Task<IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)>> SelectAsync(
         IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> typed
@@ -30,7 +73,7 @@ internal sealed class QueueNames(AdminClient admin)
     {
         var selected = new List<(string, IReadOnlyList<int>?)>();
         foreach (var (topic, partitions) in typed)
-            selected.Add(((await FindAsync(topic))?.Topic ?? topic, partitions));
+            selected.Add((await TopicAsync(topic), partitions));
         return selected;
     }
 
@@ -39,11 +82,13 @@ internal sealed class QueueNames(AdminClient admin)
         : typed == ResourceName.Topic(typed.Name) && await FindAsync(typed.Name) is { } queue ? ResourceName.Topic(queue.Topic)
         : typed;
 
+    private async Task<List<AmqpQueueStorage>> AllAsync() => _all ??= await new ManagementClient(admin.Cluster).StorageAsync();
+
     private async Task<AmqpQueueStorage?> FindAsync(string name)
     {
         if (_found.TryGetValue(name, out var known))
             return known;
-        var queue = await new AmqpReader(admin.Cluster).FindStorageAsync(name);
+        var queue = await new ManagementClient(admin.Cluster).FindStorageAsync(name);
         var isMeant =
             queue is not null
             && queue.Group != name

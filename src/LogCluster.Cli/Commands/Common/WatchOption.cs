@@ -92,13 +92,17 @@ internal static class ExecuteOption
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 
-    /// <summary>Ends the output of a change. A dry run shows all warnings, a real run only a new group or an undone change.</summary>
+    /// <summary>Ends the output of a change. A dry run shows all warnings, a real run only those about its side effects.</summary>
     public static void Remind(CommandContext context, Option<bool> execute, params IEnumerable<PlanWarning> warnings)
     {
         context.Warn(
             warnings.Where(warning =>
                 !context.Get(execute)
-                || warning is PlanWarning.GroupCreated or PlanWarning.ChangeUndone or PlanWarning.FinishedRecordsForgotten
+                || warning
+                    is PlanWarning.GroupCreated
+                        or PlanWarning.ChangeUndone
+                        or PlanWarning.FinishedRecordsForgotten
+                        or PlanWarning.TopicOfQueue
             )
         );
         if (!context.Get(execute))

@@ -36,7 +36,7 @@ internal static class ConsoleCommand
             var cluster = await context.Cluster.DescribeAsync([]);
             var version = typeof(ConsoleCommand).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion;
             var settings = new ConsoleSettings(
-                context.Get(common.Context) ?? cluster.ClusterId,
+                context.Get(common.Context) ?? ConsoleSettings.NameFor(cluster.ClusterId),
                 $"logctl {version}",
                 context.Get(readOnly),
                 Hosts: []

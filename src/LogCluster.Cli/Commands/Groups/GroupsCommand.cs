@@ -133,6 +133,8 @@ internal static class GroupsDescribeCommand
     {
         var (lags, gaps) = await context.Admin.Lag.ReportAsync(names, context.Cancellation);
         context.ShowAfterOutput(gaps);
+        if (names.Length > 0)
+            await context.Queues.NoteGroupsAsync(lags.Select(lag => lag.Description));
         if (lags.Count > 0 && lags.All(lag => lag.Description.IsQueue))
         {
             ShowQueues(context, lags);
@@ -291,6 +293,7 @@ internal static class GroupsDeleteCommand
             var groups = new List<GroupDescription>();
             foreach (var name in await context.Queues.GroupsAsync(context.Get(names)))
                 groups.Add(await context.Admin.Groups.DescribeAsync(name));
+            await context.Queues.NoteGroupsAsync(groups);
             groups.ForEach(group => group.RequireInactive());
             using (var rows = context.Rows("group", "committedPartitions", "action"))
             {

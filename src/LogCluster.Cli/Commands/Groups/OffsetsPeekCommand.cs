@@ -79,7 +79,12 @@ internal static class OffsetsSkipCommand
             if ((await TopicSelection.ResolveAsync(context.Admin, selected)).ToList() is not [var id])
                 throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
             var skip = new RecordSkip(context.Admin, await context.Queues.GroupAsync(context.Get(name)));
-            var plan = await skip.PlanAsync(id, context.Get(offset), context.Get(deadLetters), context.Cancellation);
+            var plan = await skip.PlanAsync(
+                id,
+                context.Get(offset),
+                await context.Queues.OptionalTopicAsync(context.Get(deadLetters)),
+                context.Cancellation
+            );
             if (context.Get(execute))
                 await skip.ApplyAsync(plan);
             var action = ExecuteOption.Action(context, execute, plan.DeadLetters is null ? "skip" : $"skip into {plan.DeadLetters.Name}");

@@ -80,7 +80,7 @@ internal static class ConsumeCommand
 
     private static async Task ReadAsMemberAsync(CommandContext context, ConsumeOptions options, string group, OffsetPosition start)
     {
-        var topics = context.Get(options.Topics);
+        var topics = await context.Queues.TopicsAsync(context.Get(options.Topics));
         var metadata = await context.Cluster.DescribeAsync(topics);
         foreach (var topic in topics)
             metadata.Require(topic);
@@ -128,7 +128,10 @@ internal static class ConsumeCommand
     private static async Task<List<TopicPartition>> PartitionsAsync(CommandContext context, ConsumeOptions options)
     {
         var wanted = context.Get(options.Partitions) ?? [];
-        var partitions = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(options.Topics)));
+        var partitions = await TopicSelection.ResolveAsync(
+            context.Admin,
+            await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(options.Topics)))
+        );
         foreach (var topic in partitions.GroupBy(partition => partition.Topic, StringComparer.Ordinal))
         {
             if (

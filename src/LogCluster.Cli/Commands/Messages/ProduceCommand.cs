@@ -33,7 +33,7 @@ internal static class ProduceCommand
     {
         var layout = RecordLayout.From(context, options);
         var partition = context.Get(options.Partition);
-        var topic = await context.Cluster.RequireTopicAsync(context.Get(options.Topic));
+        var topic = await context.Cluster.RequireTopicAsync(await context.Queues.TopicAsync(context.Get(options.Topic)));
         if (context.Get(options.Delay) is { } delay)
         {
             var time = Units.ParseDuration(delay)

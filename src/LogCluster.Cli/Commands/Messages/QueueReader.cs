@@ -17,7 +17,8 @@ internal static class QueueReader
         if (Array.Find<Option>([options.Group, options.Partitions, options.To, options.Committed], context.IsGiven) is { } other)
             throw new WrongCommandLineException($"With --share-group the group and its settings choose the records: omit {other.Name}.");
         var verdict = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
-        await using var consumer = new ShareConsumer(context.Admin, group, context.Get(options.Topics));
+        var topics = await context.Queues.TopicsAsync(context.Get(options.Topics));
+        await using var consumer = new ShareConsumer(context.Admin, await context.Queues.GroupForAsync(group, topics), topics);
         if (context.IsGiven(options.From) || !await consumer.HasOwnStartAsync())
             await consumer.StartAtAsync(start);
         using var printer = options.Print.CreatePrinter(context);

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using System.Text.Json;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Logs;
 using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
@@ -101,11 +102,15 @@ internal sealed class RecordPrinter : IDisposable
             _stream.WriteByte((byte)'\n');
     }
 
-    /// <summary>A table omits the binary header in which AMQP keeps the properties of a message.</summary>
+    /// <summary>Shows the content of the binary header in which AMQP keeps the properties of a message, instead of its bytes.</summary>
     public static Shown ShowHeaders(IEnumerable<KeyValuePair<string, byte[]?>> headers)
     {
-        var all = headers.Select(header => $"{header.Key}={Text(header.Value)}").ToList();
-        return new(all, string.Join(',', all.Where(header => !header.StartsWith("amqp.head=", StringComparison.Ordinal))));
+        var all = headers.ToList();
+        var properties = QueueText.PropertiesOf(all).ConvertAll(one => $"{one.Name}={one.Text}");
+        List<string> readable = [.. all.Where(header => header.Key != MessageHead.Header).Select(Pair), .. properties];
+        return new(properties.Count > 0 ? readable : all.ConvertAll(Pair), string.Join(',', readable));
+
+        static string Pair(KeyValuePair<string, byte[]?> header) => $"{header.Key}={Text(header.Value)}";
     }
 
     public static string? Text(byte[]? bytes) => bytes is null ? null : Encoding.UTF8.GetString(bytes);

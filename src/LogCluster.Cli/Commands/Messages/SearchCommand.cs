@@ -67,6 +67,7 @@ internal sealed class SearchCommand
     {
         var (filter, (only, from, to), name) = (FilterOf(context), range.Read(context), context.Get(_topic));
         _print.CheckFormat(context);
+        name = await context.Queues.TopicAsync(name);
         var topic = await context.Cluster.RequireTopicAsync(name);
         var partitions =
             filter.Key is null || only is not null || context.Get(_everywhere)

@@ -27,7 +27,7 @@ internal static class TraceCommand
                 || !long.TryParse(place, NumberStyles.None, CultureInfo.InvariantCulture, out var offset)
             )
                 throw new WrongCommandLineException($"{context.Get(address)}: use TOPIC:PARTITION:OFFSET, such as orders:0:42.");
-            var partition = (await TopicSelection.ResolveAsync(context.Admin, [(topic, [index])])).Min;
+            var partition = (await TopicSelection.ResolveAsync(context.Admin, [(await context.Queues.TopicAsync(topic), [index])])).Min;
             var steps = await new RecordTrace(context.Admin, context.Cancellation).FollowAsync(partition, offset);
             using var rows = context.Rows("record", "time", "event", "details");
             foreach (var step in steps)

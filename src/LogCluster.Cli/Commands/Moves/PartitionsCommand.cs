@@ -71,7 +71,10 @@ internal static class PartitionsElectCommand
             var selected =
                 context.Get(names).Length == 0
                     ? null
-                    : await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
+                    : await TopicSelection.ResolveAsync(
+                        context.Admin,
+                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+                    );
             if (context.IsDryRun || (context.Get(unclean) && !context.Get(execute)))
             {
                 await PreviewAsync(context, selected, context.Get(unclean));
@@ -172,13 +175,19 @@ internal static class PartitionsMoveCommand
                     context,
                     place,
                     execute,
-                    await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)))
+                    await TopicSelection.ResolveAsync(
+                        context.Admin,
+                        await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+                    )
                 );
             var brokers = context.Get(to) is { } text ? Parse(text) : null;
             var registered = (await context.Admin.Nodes.RegisteredBrokersAsync()).Select(broker => broker.Info.Id.Value).ToHashSet();
             if (brokers?.Where(id => !registered.Contains(id)).Cast<int?>().FirstOrDefault() is { } unknown)
                 throw new LogctlException($"Broker {unknown} is not part of the cluster.");
-            var selected = await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(context.Get(names)));
+            var selected = await TopicSelection.ResolveAsync(
+                context.Admin,
+                await context.Queues.SelectAsync(TopicSelection.Parse(context.Get(names)))
+            );
             var cancelled = brokers is null
                 ? (await context.Admin.Reassignments.ListAsync()).IntersectBy(selected, move => move.Partition).ToList()
                 : null;

@@ -47,14 +47,10 @@ internal static class DeadLettersCommand
             using var rows = context.List("No dead letters.", "topic", "origin", "group", "records", "redriven", "first", "last", "reason");
             foreach (var topic in context.Get(topics) is [_, ..] named ? [.. named] : await client.FindTopicsAsync())
             {
-                foreach (
-                    var (kind, count, redriven, firstMs, lastMs) in await client.CountAsync(
-                        selection.Read(context, topic),
-                        context.Cancellation
-                    )
-                )
+                var query = await selection.ReadAsync(context, topic);
+                foreach (var (kind, count, redriven, firstMs, lastMs) in await client.CountAsync(query, context.Cancellation))
                     rows.Write(
-                        topic,
+                        query.Topic,
                         kind.Topic,
                         kind.Group,
                         count,
@@ -100,7 +96,7 @@ internal static class DeadLettersCommand
             );
             await foreach (
                 var chunk in client
-                    .ReadAsync(selection.Read(context, context.Get(topic)), context.Cancellation)
+                    .ReadAsync(await selection.ReadAsync(context, context.Get(topic)), context.Cancellation)
                     .Take(context.Get(count))
                     .Chunk(ShownAtOnce)
             )
@@ -146,8 +142,8 @@ internal static class DeadLettersCommand
         var selection = new DeadLetterOptions(command);
         return command.WithChange(common, async context =>
         {
-            var query = selection.Read(context, context.Get(topic));
-            var to = context.Get(target);
+            var query = await selection.ReadAsync(context, context.Get(topic));
+            var to = await context.Queues.OptionalTopicAsync(context.Get(target));
             using var redrive = new Redrive(context.Admin, query, to);
             var plan = await redrive.PlanAsync(context.Cancellation);
             var action = ExecuteOption.Action(context, execute, "send");
@@ -205,9 +201,11 @@ internal sealed class DeadLetterOptions
         _range = new(command);
     }
 
-    public DeadLetterQuery Read(CommandContext context, string topic)
+    public async Task<DeadLetterQuery> ReadAsync(CommandContext context, string topic)
     {
         var (partition, from, to) = _range.Read(context);
-        return new(topic, new(context.Get(_origin), context.Get(_group), context.Get(_reason)), partition, from, to);
+        var origin = await context.Queues.OptionalTopicAsync(context.Get(_origin));
+        var group = context.Get(_group) is { } typed ? await context.Queues.GroupAsync(typed) : null;
+        return new(await context.Queues.TopicAsync(topic), new(origin, group, context.Get(_reason)), partition, from, to);
     }
 }

@@ -87,7 +87,7 @@ internal static class ExchangesCommand
         var watch = WatchOption.Create();
         var command = new LogctlCommand(
             "describe",
-            "Shows the bindings of exchanges, and their messages by state.",
+            "Shows the bindings of all exchanges, also those of AMQP, and their pending messages by state.",
             "logctl exchanges describe"
         )
         {
@@ -101,6 +101,7 @@ internal static class ExchangesCommand
                 using var rows = context.List(
                     "No exchanges.",
                     "exchange",
+                    "vhost",
                     "type",
                     "delayed",
                     "prepared",
@@ -110,26 +111,32 @@ internal static class ExchangesCommand
                     "bindings",
                     "obstacles"
                 );
-                foreach (
-                    var exchange in context.Get(names) is [_, ..] named
-                        ? [.. await Task.WhenAll(named.Select(client.RequireAsync))]
-                        : await client.FindAsync()
-                )
+                foreach (var (name, declared, topic) in await SelectAsync(client, context.Get(names)))
                 {
-                    var status = await client.DescribeAsync(exchange);
+                    var status = topic is null ? null : await client.DescribeAsync(topic);
                     rows.Write(
-                        exchange.Topic.Name,
-                        exchange.Type,
-                        status.Delayed,
-                        status.Prepared,
-                        status.InDoubt,
-                        status.Undelivered,
-                        LagCell.ShowSeconds(status.LateMs / 1000.0),
-                        exchange.Bindings,
-                        status.Obstacles
+                        name,
+                        declared?.Vhost,
+                        declared?.Type ?? topic?.Type,
+                        status?.Delayed,
+                        status?.Prepared,
+                        status?.InDoubt,
+                        status?.Undelivered,
+                        status is null ? null : LagCell.ShowSeconds(status.LateMs / 1000.0),
+                        declared?.Bindings.Select(binding => $"{binding.Target}:{binding.Key}".TrimEnd(':')).ToList() ?? topic?.Bindings,
+                        status?.Obstacles
                     );
                 }
             }));
+    }
+
+    private static async Task<List<ListedExchange>> SelectAsync(ExchangeClient client, string[] names)
+    {
+        var all = await client.ListAsync();
+        var selected = all.FindAll(exchange => names.Length == 0 || names.Contains(exchange.Name, StringComparer.Ordinal));
+        foreach (var name in names.Where(name => !all.Exists(exchange => exchange.Name == name)))
+            selected.Add(new(name, Declared: null, await client.RequireAsync(name)));
+        return selected;
     }
 
     private static LogctlCommand Bind(CommonOptions common, bool adds)

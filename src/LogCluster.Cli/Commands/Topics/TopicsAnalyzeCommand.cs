@@ -36,7 +36,7 @@ internal static class TopicsAnalyzeCommand
         {
             if (Units.ParseDuration(context.Get(last)!) is not { TotalSeconds: > 0 } period)
                 throw new WrongCommandLineException($"--last {context.Get(last)}: use a duration such as 10m or 1h.");
-            var wanted = context.Get(names);
+            var wanted = await context.Queues.TopicsAsync(context.Get(names));
             var metadata = await context.Cluster.DescribeAsync(wanted.Length == 0 ? null : wanted);
             var topics =
                 wanted.Length == 0

@@ -124,7 +124,9 @@ internal static class TopicsDescribeCommand
         }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
             {
                 long? timestamp = context.Get(time) is { } when ? OffsetTime.Parse(when) : null;
-                var typed = await TypedPattern.FindTopicsAsync(context.Admin, context.Get(names), context.Get(ifExists));
+                var typed = await context.Queues.TopicsAsync(
+                    await TypedPattern.FindTopicsAsync(context.Admin, context.Get(names), context.Get(ifExists))
+                );
                 var missing = context.Get(ifExists) ? await context.Cluster.DescribeAsync(typed) : null;
                 var existing = typed.Where(name => missing is null || !IfExistsOption.IsMissing(missing, name)).ToArray();
                 if (existing.Length > 0 || context.Get(names).Length == 0)

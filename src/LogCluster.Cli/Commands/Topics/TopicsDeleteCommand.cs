@@ -40,7 +40,9 @@ internal static class TopicsDeleteCommand
             var deletion = new TopicDeletion(context.Admin);
             if (context.Get(execute))
             {
+                var queues = await deletion.FindQueuesAsync(topics);
                 var outcomes = await deletion.ApplyAsync(new(topics));
+                context.Warn(queues.Where(one => outcomes.Exists(topic => topic.Name == one.Queue.Topic && topic.Failure is null)));
                 using var deleted = context.Rows("topic", "action");
                 return TopicsCommand.Show(outcomes, topic => deleted.Write(topic.Name, "deleted"));
             }

@@ -2,13 +2,14 @@ using System.CommandLine;
 using System.CommandLine.Completions;
 using LogCluster.Admin;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Queues;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Typing;
 
 /// <summary>
-/// Suggests the names of topics, groups and transactions of the cluster. A cluster that does not respond at once suggests nothing.
+/// Suggests the names of topics, groups, queues and transactions of the cluster. A cluster that does not respond at once suggests nothing.
 /// </summary>
 internal sealed class NameCompletion(CommonOptions common)
 {
@@ -40,6 +41,12 @@ internal sealed class NameCompletion(CommonOptions common)
             );
         else if (name is "group")
             sources.Add(context => Suggest(context, async admin => (await admin.Groups.ListAsync()).Select(group => group.Group)));
+        else if (name is "queue")
+            sources.Add(context =>
+                Suggest(context, async admin =>
+                    (await new QueueSurvey(admin, CancellationToken.None).ListAsync()).Select(queue => queue.Name)
+                )
+            );
         else if (name is "transactional-id")
             sources.Add(context =>
                 Suggest(context, async admin => (await admin.Transactions.DescribeManyAsync()).Select(transaction => transaction.Id))

@@ -191,7 +191,7 @@ internal static class TypedWords
 
     /// <summary>Accepts the singular, too, as rpk has it.</summary>
     private static Command? Find(Command command, string word) =>
-        command.Subcommands.FirstOrDefault(candidate => candidate.Name == word)
+        command.Subcommands.FirstOrDefault(candidate => candidate.Name == word || candidate.Aliases.Contains(word))
         ?? command.Subcommands.FirstOrDefault(candidate => candidate.Name == $"{word}s");
 
     private static WrongCommandLineException UnknownCommand(Command root, Command command, string word, List<string> words)

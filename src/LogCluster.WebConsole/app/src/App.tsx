@@ -6,7 +6,6 @@ import { useParameter } from "./address";
 import { type Schemas, api } from "./api";
 import { readZone, storeZone } from "./format";
 import { Access } from "./pages/Access";
-import { Amqp, AmqpQueue } from "./pages/Amqp";
 import { Broker } from "./pages/Broker";
 import { DeadLetters } from "./pages/DeadLetters";
 import { Exchange, Exchanges } from "./pages/Exchanges";
@@ -14,6 +13,8 @@ import { Group } from "./pages/Group";
 import { Groups } from "./pages/Groups";
 import { Login, readSession } from "./pages/Login";
 import { Overview } from "./pages/Overview";
+import { Queue } from "./pages/Queue";
+import { Queues } from "./pages/Queues";
 import { RemedyDialog } from "./pages/Remedies";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
@@ -26,9 +27,9 @@ const sections = [
   ["/", "Overview", GaugeIcon],
   ["/topics", "Topics", LayersIcon],
   ["/groups", "Groups", UsersIcon],
+  ["/queues", "Queues", InboxIcon],
   ["/dead-letters", "Dead letters", MailWarningIcon],
   ["/exchanges", "Exchanges", SplitIcon],
-  ["/amqp", "AMQP", InboxIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
   ["/access", "Access", KeyRoundIcon],
 ] as const;
@@ -44,7 +45,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
   const group = useParameter("name");
   const main = useRef<HTMLElement>(null);
   const [zone, setZone] = useState<string>(readZone);
-  const section = path === "/group" ? "/groups" : path.startsWith("/brokers/") ? "/" : `/${path.split("/")[1]}`;
+  const section = path === "/group" || path === "/queue" ? `${path}s` : path.startsWith("/brokers/") ? "/" : `/${path.split("/")[1]}`;
   useEffect(() => {
     scrollTo(0, 0);
   }, [path]);
@@ -100,11 +101,11 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/group">
             <Group name={group} />
           </Route>
+          <Route path="/queues" component={Queues} />
+          <Route path="/queue" component={Queue} />
           <Route path="/dead-letters" component={DeadLetters} />
           <Route path="/exchanges" component={Exchanges} />
           <Route path="/exchanges/:name">{({ name }) => <Exchange name={name} />}</Route>
-          <Route path="/amqp" component={Amqp} />
-          <Route path="/amqp/queue" component={AmqpQueue} />
           <Route path="/transactions" component={Transactions} />
           <Route path="/access" component={Access} />
           <Route>

@@ -19,3 +19,7 @@ export const brokerPath = (id: number | string) => `/brokers/${id}`;
 export const groupPath = (name: string) => `/group?${new URLSearchParams({ name })}`;
 export const recordPath = (topic: string, at: { partition: number; offset: number }) =>
   `${topicPath(topic)}?record=${at.partition}:${at.offset}`;
+
+/** A share group has the empty virtual host. */
+export const queuePath = ({ name, vhost }: { name: string; vhost: string }) =>
+  `/queue?${new URLSearchParams({ name, ...(vhost && { vhost }) })}`;

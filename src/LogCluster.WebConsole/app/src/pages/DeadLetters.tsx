@@ -4,6 +4,7 @@ import { groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
+import { TopicLink, useQueueNames } from "./queueNames";
 import { type Column, Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Field, Select } from "../parts/inputs";
@@ -13,10 +14,10 @@ import { Planned } from "../parts/plans";
 type Row = Schemas["DeadLetterRow"];
 type Selection = { origin?: string; group?: string; reason?: string; partition?: number; offset?: number };
 
-const columns: Column<Row>[] = [
+export const letterColumns: Column<Row>[] = [
   ["Reason", (row) => <b>{visible(row.reason ?? "Unknown")}</b>, "prose"],
   ["Waiting", (row) => asCount(row.waiting), "number"],
-  ["Origin", (row) => row.origin && <Link href={topicPath(row.origin)}>{visible(row.origin)}</Link>],
+  ["Origin", (row) => row.origin && <TopicLink topic={row.origin} />],
   ["Group", (row) => row.group && <Link href={groupPath(row.group)}>{visible(row.group)}</Link>],
 ];
 
@@ -24,6 +25,7 @@ const columns: Column<Row>[] = [
 export function DeadLetters() {
   const chosen = useParameter("topic");
   const topics = useLive(["dead letters"], () => api.GET("/api/dead-letters"));
+  const { titleOf } = useQueueNames();
   return (
     <Page title="Dead letters">
       <div className="card">
@@ -36,7 +38,7 @@ export function DeadLetters() {
                 <div className="toolbar">
                   <Select
                     label="Dead-letter topic"
-                    options={names}
+                    options={Object.fromEntries(names.map((name) => [name, titleOf(name)]))}
                     value={topic}
                     onChange={(event) => setParameters({ topic: event.target.value })}
                   />
@@ -67,7 +69,7 @@ function Reasons({ topic }: { topic: string }) {
           empty="This topic is empty."
           keyOf={(row) => JSON.stringify([row.origin, row.group, row.reason])}
           columns={[
-            ...columns,
+            ...letterColumns,
             ["Redriven", (row) => asCount(row.redriven), "number"],
             ["Last", (row) => asTime(row.lastMs)],
             [
@@ -100,7 +102,9 @@ export function Redrive({ topic, selection }: { topic: string; selection: Select
       inputs={[params]}
       plan={(signal) => api.GET("/api/dead-letters/{topic}/redrive", { params, signal })}
       apply={() => api.POST("/api/dead-letters/{topic}/redrive", { params })}
-      show={({ deadLetters }) => <Table label="Preview" rows={deadLetters ?? []} columns={columns} empty="Nothing is left to send back." />}
+      show={({ deadLetters }) => (
+        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns} empty="Nothing is left to send back." />
+      )}
     >
       <Field
         label="Send to"

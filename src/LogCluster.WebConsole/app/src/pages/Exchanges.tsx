@@ -1,5 +1,5 @@
 import { Link } from "wouter";
-import { recordPath, topicPath, useParameter } from "../address";
+import { queuePath, recordPath, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
 import { asCount, asTime } from "../format";
@@ -18,11 +18,9 @@ export function Exchanges() {
       <Live query={useLive(["exchanges"], () => api.GET("/api/exchanges"))}>
         {(exchanges) =>
           exchanges.length === 0 ? (
-            <p className="card empty">
-              No exchanges. An exchange is a topic with exchange.type, whose records LogCluster delays and routes.
-            </p>
+            <p className="card empty">No exchanges. Clients of RabbitMQ declare them, and a topic with exchange.type is one, too.</p>
           ) : (
-            exchanges.filter((one) => matches(one.name)).map((one) => <Routes key={one.name} exchange={one} />)
+            exchanges.filter((one) => matches(one.name)).map((one) => <Routes key={`${one.declared?.vhost},${one.name}`} exchange={one} />)
           )
         }
       </Live>
@@ -32,27 +30,48 @@ export function Exchanges() {
 
 /** The drawing is a list, so it reads well without eyes, too. */
 function Routes({ exchange }: { exchange: Schemas["ExchangeRow"] }) {
+  const { declared } = exchange;
   const routes = [
     ...exchange.bindings.map((binding) => {
       const [topic, ...pattern] = binding.split(":");
-      return { topic: topic!, label: pattern.join(":") || "all", kind: "" };
+      return { target: topic!, href: topicPath(topic!), label: pattern.join(":") || "all", kind: "" };
     }),
-    ...exchange.sideTopics.map((topic) => ({ topic, label: "side topic", kind: "side" })),
+    ...exchange.sideTopics.map((topic) => ({ target: topic, href: topicPath(topic), label: "side topic", kind: "side" })),
+    ...(declared?.bindings ?? []).map(({ target, vhost, isToQueue, key, arguments: pairs }) => ({
+      target,
+      href: isToQueue ? queuePath({ name: target, vhost }) : `/exchanges?${new URLSearchParams({ search: target })}`,
+      label: [key, ...pairs].join(" ").trim() || (exchange.type === "fanout" ? "all" : "no key"),
+      kind: "",
+    })),
   ];
+  // An exchange of AMQP has a page only if it delays, and so has pending messages.
+  const page = declared ? declared.topic : exchange.name;
+  const title = (
+    <>
+      {visible(exchange.name)}
+      <small>
+        {exchange.type} exchange{declared && declared.vhost !== "/" && ` in ${visible(declared.vhost)}`}
+      </small>
+    </>
+  );
   return (
-    <div className="card routes">
-      <Link className="box source" href={`/exchanges/${exchange.name}`}>
-        {exchange.name}
-        <small>{exchange.type} exchange</small>
-      </Link>
+    <div className="card routes" role="group" aria-label={`Exchange ${exchange.name}`} tabIndex={0}>
+      {page ? (
+        <Link className="box source" href={`/exchanges/${page}`}>
+          {title}
+        </Link>
+      ) : (
+        <div className="box source">{title}</div>
+      )}
+      {routes.length === 0 && <p className="muted">no bindings</p>}
       <ul aria-label={`Bindings of ${exchange.name}`}>
-        {routes.map(({ topic, label, kind }) => (
-          <li key={topic + label} className={kind}>
+        {routes.map(({ target, href, label, kind }) => (
+          <li key={href + label} className={kind}>
             <span className="wire">
-              <code>{label}</code>
+              <code>{visible(label)}</code>
             </span>
-            <Link className="box" href={topicPath(topic)}>
-              {topic}
+            <Link className="box" href={href}>
+              {visible(target)}
             </Link>
           </li>
         ))}
@@ -66,7 +85,7 @@ export function Exchange({ name }: { name: string }) {
   const query = useLive(["exchange", name, id], () => api.GET("/api/exchanges/{name}", { params: { path: { name }, query: { id } } }));
   return (
     <Page
-      title={name}
+      title={query.data?.data?.exchange.name ?? name}
       parent="Exchanges"
       actions={
         <>

@@ -1,11 +1,13 @@
 import { Link } from "wouter";
-import { topicPath } from "../address";
+import { queuePath, topicPath } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
 import { asCount, asDuration, asRate, asTime, asWords, withTimes } from "../format";
 import { GroupActions } from "./GroupActions";
-import { kindOf, toneOf } from "./Groups";
+import { kindOf } from "./Groups";
+import { toneOf } from "./Queues";
 import { Remedies } from "./Remedies";
+import { useQueueNames } from "./queueNames";
 import { Chart, useSamples } from "../parts/Chart";
 import { type Column, Table } from "../parts/Table";
 import { Badge, Card, Live, Loaded, Notice, Page } from "../parts/layout";
@@ -38,8 +40,10 @@ export function Group({ name }: { name: string }) {
   const known = query.data?.data;
   const seen = useSamples(query.data && { atMs: query.data.atMs, lag: known?.group.lag, lagSeconds: known?.group.lagSeconds });
   const points = [...(known?.past ?? []), ...seen].toSorted((a, b) => a.atMs - b.atMs);
+  const declared = useQueueNames().ofGroup(name);
+  const queue = known?.group.type === "share" && (declared ?? { name, vhost: "" });
   return (
-    <Page title={name} parent="Groups" actions={known && <GroupActions details={known} />}>
+    <Page title={name} parent={queue ? "Queues" : "Groups"} actions={known && <GroupActions details={known} />}>
       <Live query={query}>
         {({ group, members, partitions }) => (
           <>
@@ -49,6 +53,11 @@ export function Group({ name }: { name: string }) {
               {group.nextCommand && (
                 <p>
                   In a terminal: <code>{visible(group.nextCommand)}</code>
+                </p>
+              )}
+              {queue && (
+                <p>
+                  These are the offsets of the queue <Link href={queuePath(queue)}>{visible(queue.name)}</Link>.
                 </p>
               )}
               <Remedies of={group.remedies} />
@@ -73,26 +82,28 @@ export function Group({ name }: { name: string }) {
                 empty="The group reads no topic yet."
               />
             </Card>
-            <Card
-              title="Members"
-              actions={
-                <Badge>
-                  {kindOf(group)} · {group.state}
-                </Badge>
-              }
-            >
-              <Table
-                label="Members"
-                rows={members}
-                empty="The group has no members now."
-                columns={[
-                  ["Client", (member) => visible(member.client)],
-                  ["Host", (member) => member.host.replace(/^\//, "")],
-                  ["Partitions", (member) => member.partitions.join(", "), "prose"],
-                  ["Member id", (member) => visible(member.id), "code"],
-                ]}
-              />
-            </Card>
+            {!declared && (
+              <Card
+                title="Members"
+                actions={
+                  <Badge>
+                    {kindOf(group)} · {group.state}
+                  </Badge>
+                }
+              >
+                <Table
+                  label="Members"
+                  rows={members}
+                  empty="The group has no members now."
+                  columns={[
+                    ["Client", (member) => visible(member.client)],
+                    ["Host", (member) => member.host.replace(/^\//, "")],
+                    ["Partitions", (member) => member.partitions.join(", "), "prose"],
+                    ["Member id", (member) => visible(member.id), "code"],
+                  ]}
+                />
+              </Card>
+            )}
             <History name={name} />
           </>
         )}

@@ -1,19 +1,19 @@
 import { Link } from "wouter";
-import { groupPath } from "../address";
+import { groupPath, queuePath } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
 import { asCount, asDuration, asWords } from "../format";
+import { toneOf } from "./Queues";
+import { useQueueNames } from "./queueNames";
 import { Table } from "../parts/Table";
 import { Filter, useMatcher } from "../parts/inputs";
-import { Badge, Live, Page, type Tone } from "../parts/layout";
+import { Badge, Live, Page } from "../parts/layout";
 
-export const toneOf = ({ isProblem, condition }: Schemas["GroupRow"]): Tone =>
-  condition === "Held" ? "warn" : isProblem ? "bad" : condition === "Healthy" ? "good" : "plain";
 export const kindOf = (group: Schemas["GroupRow"]) => (group.type === "share" ? "queue" : group.type);
 
 export function Groups() {
   return (
-    <Page title="Groups and queues">
+    <Page title="Groups" actions={<Link href="/queues">Share groups are among the queues</Link>}>
       <div className="card">
         <GroupList />
       </div>
@@ -21,9 +21,15 @@ export function Groups() {
   );
 }
 
+/** The page of a topic also lists the queues that read it. */
 export function GroupList({ topic }: { topic?: string }) {
   const matches = useMatcher();
   const query = useLive(["groups"], () => api.GET("/api/groups"));
+  const { ofGroup } = useQueueNames();
+  const linkTo = ({ name, type }: Schemas["GroupRow"]) => {
+    const queue = ofGroup(name) ?? { name, vhost: "" };
+    return <Link href={type === "share" ? queuePath(queue) : groupPath(name)}>{visible(queue.name)}</Link>;
+  };
   return (
     <>
       <div className="toolbar">
@@ -35,13 +41,13 @@ export function GroupList({ topic }: { topic?: string }) {
             label="Groups"
             keyOf={(group) => group.name}
             empty={query.data?.missing ? "No groups on the brokers that respond." : "No groups. A group appears when a consumer joins it."}
-            rows={groups.filter((group) => matches(group.name) && (!topic || group.topics.includes(topic)))}
+            rows={groups.filter((group) => matches(group.name) && (topic ? group.topics.includes(topic) : group.type !== "share"))}
             columns={[
-              ["Name", (group) => <Link href={groupPath(group.name)}>{visible(group.name)}</Link>, "prose"],
+              ["Name", linkTo, "prose"],
               ["Verdict", (group) => <Badge tone={toneOf(group)}>{asWords(group.condition)}</Badge>],
               ["Lag", (group) => asCount(group.lag), "number"],
               ["Behind by", (group) => asDuration(group.lagSeconds), "number"],
-              ["Members", (group) => group.members, "number"],
+              ["Members", (group) => (ofGroup(group.name) ? "–" : group.members), "number"],
               ["Kind", (group) => kindOf(group)],
               ["Topics", (group) => group.topics.join(", "), "prose"],
             ]}

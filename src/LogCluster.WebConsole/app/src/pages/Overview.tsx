@@ -1,16 +1,17 @@
 import { type ReactNode } from "react";
 import { Link } from "wouter";
-import { brokerPath, setParameters, useParameter } from "../address";
+import { brokerPath, queuePath, setParameters, useParameter } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
 import { visible } from "../bytes";
 import { asCount, asDuration, asMilliseconds, asRate, asSize, plural, withTimes } from "../format";
 import { Remedies } from "./Remedies";
+import { useQueueNames } from "./queueNames";
 import { Chart, useSamples } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Toggles } from "../parts/inputs";
 import { Badge, Card, Live, Loaded, Notice, Page, Share, type Tone } from "../parts/layout";
 
-const areasWithPages = ["groups", "exchanges", "transactions"];
+const areasWithPages = ["groups", "queues", "exchanges", "transactions"];
 
 export function Overview() {
   const minutes = useParameter("minutes", "15");
@@ -66,7 +67,7 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
           {findings.map(({ area, lines }) =>
             lines.slice(0, 5).map((line, index) => (
               <li key={index}>
-                <b className="area">{areasWithPages.includes(area) ? <Link href={`/${area}`}>{area}</Link> : area}:</b>{" "}
+                <Area name={line.remedies.some((remedy) => remedy.kind === "ShowQueue") ? "queues" : area} />{" "}
                 <WithCommand text={line.text} />
                 <Remedies of={line.remedies} />
               </li>
@@ -81,10 +82,16 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
   );
 }
 
+function Area({ name }: { name: string }) {
+  return <b className="area">{areasWithPages.includes(name) ? <Link href={`/${name}`}>{name}</Link> : name}:</b>;
+}
+
 const letterTopicsMax = 5;
 
 function WaitingLetters() {
   const topics = useLive(["waiting dead letters"], () => api.GET("/api/waiting-dead-letters"), slowRefreshMs).data?.data ?? [];
+  const { ownerOf, titleOf } = useQueueNames();
+  const pathOf = (topic: string, queue = ownerOf(topic)) => (queue ? queuePath(queue) : `/dead-letters?topic=${topic}`);
   return (
     topics.length > 0 && (
       <Notice tone={topics[0]!.count > 0 ? "warn" : "plain"}>
@@ -93,7 +100,7 @@ function WaitingLetters() {
             {count === 0
               ? "Dead letters may be"
               : `${isComplete ? "" : "At least "}${plural(count, "dead letter")} ${count === 1 ? "is" : "are"}`}{" "}
-            waiting in <Link href={`/dead-letters?topic=${topic}`}>{topic}</Link>.
+            waiting in <Link href={pathOf(topic)}>{titleOf(topic)}</Link>.
           </p>
         ))}
         {topics.length > letterTopicsMax && <Link href="/dead-letters">Show {plural(topics.length - letterTopicsMax, "more topic")}</Link>}

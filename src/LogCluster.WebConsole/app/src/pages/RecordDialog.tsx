@@ -6,6 +6,7 @@ import { bytesOf, hexDump, indentedJson, isText, textOf, visible } from "../byte
 import { asSize, asTime, withTimes } from "../format";
 import { Redrive } from "./DeadLetters";
 import { Produce } from "./Produce";
+import { useQueueNames } from "./queueNames";
 import { Json } from "../parts/Json";
 import { Table } from "../parts/Table";
 import { Change, Dialog, Opener } from "../parts/dialogs";
@@ -24,10 +25,11 @@ export function RecordDialog({ path }: { path: Path }) {
     api.GET("/api/topics/{topic}/records/{partition}/{offset}", { params: { path }, signal }),
   );
   const traces = useParameter("trace") !== "";
+  const { titleOf } = useQueueNames();
   return (
     <Dialog
       isWide
-      title={`${path.topic}, partition ${path.partition}, offset ${path.offset}`}
+      title={`${titleOf(path.topic)}, partition ${path.partition}, offset ${path.offset}`}
       onClose={() => setParameters({ record: "", trace: "" })}
     >
       <Loaded query={query}>
@@ -42,10 +44,20 @@ export function RecordDialog({ path }: { path: Path }) {
             )}
             <Content title="Key" base64={record.key} />
             <Content title="Value" base64={record.value} />
-            {record.headers.length > 0 && (
+            {record.properties.length > 0 && (
+              <Table
+                label="Properties"
+                rows={record.properties}
+                columns={[
+                  ["Property", (property) => visible(property.name)],
+                  ["Value", (property) => <Property text={property.text} />, "prose"],
+                ]}
+              />
+            )}
+            {headersOf(record).length > 0 && (
               <Table
                 label="Headers"
-                rows={record.headers}
+                rows={headersOf(record)}
                 columns={[
                   ["Header", (header) => visible(header.name), "prose"],
                   [
@@ -100,6 +112,21 @@ export function RecordDialog({ path }: { path: Path }) {
         )}
       </Loaded>
     </Dialog>
+  );
+}
+
+/** The properties show what the binary header of AMQP has. */
+const headersOf = ({ headers, properties }: Schemas["RecordRow"]) =>
+  headers.filter((header) => header.name !== "amqp.head" || properties.length === 0);
+
+function Property({ text }: { text: string }) {
+  const json = /^[[{]/.test(text) && indentedJson(text);
+  return json ? (
+    <pre className="json" tabIndex={0}>
+      <Json text={visible(json)} />
+    </pre>
+  ) : (
+    visible(text)
   );
 }
 

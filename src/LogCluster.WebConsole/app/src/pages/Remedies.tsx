@@ -1,11 +1,12 @@
 import { type ReactNode, useEffect, useState } from "react";
 import { Link } from "wouter";
-import { brokerPath, groupPath, topicPath } from "../address";
+import { brokerPath, groupPath, queuePath, topicPath } from "../address";
 import { type Schemas, isReadOnly } from "../api";
 import { AddAcl } from "./Access";
 import { CancelFanOut, FanOut, FinishFanOut } from "./FanOut";
 import { Hold, Reset, Skip } from "./GroupActions";
 import { CancelMove, ElectUnclean, Move } from "./PartitionActions";
+import { HoldQueue, RedriveQueue, SkipMessage } from "./QueueActions";
 import { ChooseDeadLetterTopic, EditPresentSetting, EditSetting, TakeOver } from "./Settings";
 import { CreateTopic } from "./Topics";
 import { AbortOpen } from "./Transactions";
@@ -53,6 +54,14 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
       return { label: "Choose another dead-letter topic", form: <ChooseDeadLetterTopic name={name} /> };
     case "TakeOver":
       return { label: `Take over the work of ${topic || name}`, form: <TakeOver name={topic || name} isExchange={topic !== ""} /> };
+    case "SkipMessage":
+      return { label: "Skip the message", form: <SkipMessage group={name} topic={topic} partition={partition!} /> };
+    case "ReleaseQueue":
+      return { label: "Release the queue", form: <HoldQueue group={name} isHeld /> };
+    case "RedriveQueue":
+      return { label: "Send the dead letters back", form: <RedriveQueue name={name} vhost={value} /> };
+    case "ShowQueue":
+      return { label: "Show the queue", href: queuePath({ name, vhost: value }) };
     case "Grant":
       return { label: "Grant the right", form: <AddAcl /> };
     case "ShowRecords":

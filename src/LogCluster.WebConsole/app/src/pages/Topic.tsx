@@ -1,18 +1,20 @@
 import { useState } from "react";
 import { Link } from "wouter";
-import { brokerPath, setParameters, useParameter } from "../address";
+import { brokerPath, queuePath, setParameters, useParameter } from "../address";
 import { type Schemas, api, slowRefreshMs, useLive } from "../api";
+import { visible } from "../bytes";
 import { asCount, asRate, asSize, positionOf, sumOf } from "../format";
 import { GroupList } from "./Groups";
 import { Messages } from "./Messages";
 import { Produce } from "./Produce";
 import { Remedies } from "./Remedies";
 import { TopicSettings, useTopicConfig } from "./Settings";
+import { useQueueNames } from "./queueNames";
 import { Chart } from "../parts/Chart";
 import { Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Toggles } from "../parts/inputs";
-import { Badge, Figures, Live, Page, Share } from "../parts/layout";
+import { Badge, Figures, Live, Notice, Page, Share } from "../parts/layout";
 import { Planned, PositionField, showMoves } from "../parts/plans";
 
 type Props = { topic: string; details: Schemas["TopicDetails"] };
@@ -22,6 +24,7 @@ export function Topic({ topic }: { topic: string }) {
   const query = useLive(["topic", topic], () => api.GET("/api/topics/{topic}", { params: { path: { topic } } }));
   const config = useTopicConfig(topic).data?.data;
   const known = query.data?.data;
+  const queues = useQueueNames().withTopic(topic);
   const actions = known && (
     <>
       <Opener label="Produce" title={`Produce to ${topic}`} kind="primary">
@@ -37,6 +40,11 @@ export function Topic({ topic }: { topic: string }) {
   );
   return (
     <Page title={topic} parent="Topics" actions={actions}>
+      {queues.map((queue) => (
+        <Notice key={queue.group} tone="plain">
+          This topic has the messages of the queue <Link href={queuePath(queue)}>{visible(queue.name)}</Link>, also finished ones.
+        </Notice>
+      ))}
       <Live query={query}>
         {({ partitions, records, bytes }) => (
           <>

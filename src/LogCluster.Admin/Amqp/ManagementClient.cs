@@ -1,0 +1,304 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json.Nodes;
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Amqp;
+
+/// <summary>
+/// Reads and changes the queues and the clients of AMQP. It makes calls of the management API through Kafka's protocol, so it needs neither
+/// that port nor another login. A cluster without AMQP has empty lists. A null virtual host stands for all.
+/// </summary>
+public sealed class ManagementClient(Cluster cluster)
+{
+    public const string DefaultHost = "/";
+
+    /// <summary>A node takes twice as much, which leaves room for Base64 and the properties.</summary>
+    private const int BodyBytesMax = 1 << 20;
+
+    public Task<List<AmqpConnectionRow>> ConnectionsAsync(string? host = null) =>
+        ListAsync(ConnectionOf, host is null ? ["connections"] : ["vhosts", host, "connections"]);
+
+    /// <summary>Omits the standard exchanges of a virtual host while nothing is bound to them.</summary>
+    public async Task<List<AmqpExchangeRow>> ExchangesAsync()
+    {
+        var bindings = (await BindingsAsync(host: null)).ToLookup(binding => (binding.Vhost, binding.Source));
+        var exchanges = await ListAsync(
+            row => new AmqpExchangeRow(
+                $"{row["vhost"]}",
+                $"{row["name"]}",
+                $"{row["type"]}",
+                (string?)row["topic"],
+                [.. bindings[($"{row["vhost"]}", $"{row["name"]}")]]
+            ),
+            "declared-exchanges"
+        );
+        return exchanges.FindAll(one => one.Bindings.Length > 0 || !one.Name.StartsWith("amq.", StringComparison.Ordinal));
+    }
+
+    /// <summary>
+    /// Where the durable queue with this name is stored: that of the default virtual host, or else the only one. Null if there is none, or
+    /// if the cluster cannot say so at once.
+    /// </summary>
+    public async Task<AmqpQueueStorage?> FindStorageAsync(string name)
+    {
+        var rows = await TryListStorageAsync("queue-names", name);
+        return (rows is [var only] ? only : rows.Find(row => row.Vhost == DefaultHost)) is { } found ? found with { Name = name } : null;
+    }
+
+    /// <summary>Where all durable queues are stored. Empty if the cluster cannot say so at once.</summary>
+    public async Task<List<AmqpQueueStorage>> StorageAsync() => (await StorageWithHiddenAsync()).FindAll(queue => !queue.IsHidden);
+
+    /// <summary>The same with the queues in which delayed exchanges keep their due messages.</summary>
+    internal Task<List<AmqpQueueStorage>> StorageWithHiddenAsync() => TryListStorageAsync("queue-names");
+
+    internal async Task<bool> IsServedAsync() => (await ReadAsync("queue-names")).Status != 0;
+
+    internal Task<List<AmqpQueueRow>> QueuesAsync(string? host) => ListAsync(QueueOf, "queues", host);
+
+    /// <summary>Null if there is no such queue, or the caller may not see it.</summary>
+    internal async Task<AmqpQueueRow?> FindQueueAsync(string host, string name) =>
+        await GetAsync("queues", host, name) is { } row ? QueueOf(row) : null;
+
+    /// <summary>Omits the binding that each queue has to the default exchange.</summary>
+    internal async Task<List<AmqpBindingRow>> BindingsAsync(string? host, string? queue = null) =>
+        (await ListAsync(BindingOf, queue is null ? ["bindings", host] : ["queues", host, queue, "bindings"])).FindAll(row =>
+            row.Source.Length > 0
+        );
+
+    /// <summary>The topics of the queues that may get dead letters. The last queue of a chain has no dead-letter exchange.</summary>
+    internal Task<List<(string Topic, bool IsLast)>> DeadLetterTopicsAsync() =>
+        ListAsync(row => ($"{row["topic"]}", (bool)row["last"]!), "dead-letter-topics");
+
+    internal async Task<bool> HasAsync(params string[] path) => await GetAsync(path) is not null;
+
+    /// <summary>Declares a durable queue. An argument that looks like a whole number or a flag becomes one.</summary>
+    internal Task DeclareAsync(string host, string name, IEnumerable<KeyValuePair<string, string>> arguments) =>
+        ChangeAsync("PUT", ["queues", host, name], new() { ["durable"] = true, ["arguments"] = TableOf(arguments, isTyped: true) });
+
+    internal Task BindAsync(string host, string exchange, string queue, string key) =>
+        ChangeAsync("POST", ["bindings", host, "e", exchange, "q", queue], new() { ["routing_key"] = key });
+
+    /// <summary>Publishes a persistent message through the default exchange, and waits for its confirm.</summary>
+    internal async Task PublishAsync(string host, string queue, byte[] body, IEnumerable<KeyValuePair<string, string>> headers)
+    {
+        if (body.Length > BodyBytesMax)
+            throw new AdminException($"A message for an AMQP queue may have at most {BodyBytesMax} bytes here. Send it with a client.");
+        var properties = new JsonObject { ["delivery_mode"] = 2 };
+        if (TableOf(headers, isTyped: false) is { Count: > 0 } table)
+            properties["headers"] = table;
+        var message = new JsonObject
+        {
+            ["routing_key"] = queue,
+            ["payload"] = Convert.ToBase64String(body),
+            ["payload_encoding"] = "base64",
+            ["properties"] = properties,
+        };
+        if ((bool?)(await ChangeAsync("POST", ["exchanges", host, "amq.default", "publish"], message))?["routed"] != true)
+            throw new AdminException($"The queue {queue} no longer exists.");
+    }
+
+    internal Task PurgeAsync(string host, string name) => ChangeAsync("DELETE", ["queues", host, name, "contents"]);
+
+    internal Task DeleteAsync(string host, string name) => ChangeAsync("DELETE", ["queues", host, name]);
+
+    internal Task CloseAsync(string connection) => ChangeAsync("DELETE", ["connections", connection]);
+
+    private static JsonObject TableOf(IEnumerable<KeyValuePair<string, string>> pairs, bool isTyped)
+    {
+        var table = new JsonObject();
+        foreach (var (name, text) in pairs)
+        {
+            // Exchanges and keys are names, even if they have only digits.
+            var mayBeTyped = isTyped && !name.StartsWith("x-dead-letter-", StringComparison.Ordinal);
+            table[name] =
+                mayBeTyped && long.TryParse(text, CultureInfo.InvariantCulture, out var number) ? (JsonNode)number
+                : mayBeTyped && bool.TryParse(text, out var flag) ? (JsonNode)flag
+                : (JsonNode)text;
+        }
+
+        return table;
+    }
+
+    private static AmqpQueueRow QueueOf(JsonNode row)
+    {
+        return new($"{row["vhost"]}", $"{row["name"]}", (string?)row["topic"], (string?)row["group"])
+        {
+            Figures = new((long?)row["messages_ready"], (long?)row["messages_unacknowledged"], (int?)row["consumers"])
+            {
+                PublishRate = RateOf("publish"),
+                DeliverRate = RateOf("deliver_get"),
+                RedeliverRate = RateOf("redeliver"),
+                AckRate = RateOf("ack"),
+            },
+            Arguments = PairsOf(row["arguments"]),
+            Policy = (string?)row["policy"],
+            Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
+        };
+
+        double? RateOf(string name) => (double?)row["message_stats"]?[$"{name}_details"]?["rate"];
+    }
+
+    private static AmqpBindingRow BindingOf(JsonNode row) =>
+        new(
+            $"{row["vhost"]}",
+            $"{row["source"]}",
+            $"{row["routing_key"]}",
+            $"{row["destination"]}",
+            $"{row["destination_type"]}" == "queue",
+            PairsOf(row["arguments"])
+        );
+
+    private static QueueConsumer ConsumerOf(JsonNode row) =>
+        new($"{row["consumer_tag"]}", $"{row["channel_details"]!["user"]}")
+        {
+            Connection = $"{row["channel_details"]!["connection_name"]}",
+            Prefetch = (int)row["prefetch_count"]!,
+            Acknowledges = (bool)row["ack_required"]!,
+        };
+
+    private static AmqpConnectionRow ConnectionOf(JsonNode row) =>
+        new(
+            $"{row["vhost"]}",
+            $"{row["name"]}",
+            $"{row["user_provided_name"] ?? row["client_properties"]!["product"]}",
+            $"{row["user"]}",
+            $"{row["state"]}",
+            (int)row["channels"]!,
+            (long)row["connected_at"]!
+        );
+
+    private static string[] PairsOf(JsonNode? table) => [.. table!.AsObject().Select(entry => $"{entry.Key}={entry.Value}")];
+
+    private static string PathOf(string?[] path) => string.Join('/', path.OfType<string>().Select(Uri.EscapeDataString));
+
+    private static (int Status, JsonNode? Json) ResultOf(DescribeClusterResponse response)
+    {
+        response.ErrorCode.ThrowIfError("AMQP");
+        return (response.AmqpStatus, response.AmqpJson.IsEmpty ? null : JsonNode.Parse(response.AmqpJson.Span));
+    }
+
+    /// <summary>RabbitMQ has status 401 for a missing right.</summary>
+    private static AdminException RefusalOf(int status, JsonNode? json) =>
+        new($"AMQP: {json?["reason"]}.") { Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None };
+
+    private async Task<List<AmqpQueueStorage>> TryListStorageAsync(params string[] path)
+    {
+        try
+        {
+            if (await ReadAsync(path) is not (200, JsonArray rows))
+                return [];
+            return
+            [
+                .. rows.Select(row => new AmqpQueueStorage(
+                    $"{row!["vhost"]}",
+                    $"{row["name"]}",
+                    $"{row["topic"]}",
+                    $"{row["group"]}",
+                    (bool?)row["dead_letters"] == true
+                )
+                {
+                    IsHidden = (bool?)row["hidden"] == true,
+                }),
+            ];
+        }
+        catch (AdminException e) when (e.Error != ErrorCode.None)
+        {
+            return [];
+        }
+    }
+
+    private async Task<List<T>> ListAsync<T>(Func<JsonNode, T> read, params string?[] path) =>
+        [.. (await GetAsync(path))?.AsArray().Select(row => read(row!)) ?? []];
+
+    /// <summary>Null if there is no such thing.</summary>
+    private async Task<JsonNode?> GetAsync(params string?[] path) =>
+        await ReadAsync(path) switch
+        {
+            (0 or 404, _) => null,
+            (200, var json) => json,
+            var (status, json) => throw RefusalOf(status, json),
+        };
+
+    private async Task<(int Status, JsonNode? Json)> ReadAsync(params string?[] path)
+    {
+        if (!(await cluster.AnyAsync()).Supports(ApiKey.DescribeCluster))
+            return default;
+        var request = new DescribeClusterRequest { AmqpPath = PathOf(path) };
+        using var response = await cluster.CallAnyAsync(any => any.SendAsync(request));
+        return ResultOf(response.Body);
+    }
+
+    /// <summary>It tries no second broker, because the first one may have made the change.</summary>
+    private async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
+    {
+        var broker = await cluster.AnyAsync();
+        using var response = await broker.SendAsync(
+            new DescribeClusterRequest
+            {
+                AmqpChange = $"{method} {PathOf(path)}",
+                AmqpBody = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
+            }
+        );
+        return ResultOf(response.Body) switch
+        {
+            (0, _) => throw new AdminException(
+                $"{broker.Address} is too old to change anything of AMQP for this tool. Use the management API."
+            ),
+            (< 300, var json) => json,
+            var (status, json) => throw RefusalOf(status, json),
+        };
+    }
+}
+
+/// <summary>A queue as the management API shows it. A temporary one has neither topic nor group.</summary>
+internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, string? Group)
+{
+    public required QueueFigures Figures { get; init; }
+
+    public required string[] Arguments { get; init; }
+
+    public required string? Policy { get; init; }
+
+    /// <summary>Empty in a list of queues.</summary>
+    public required QueueConsumer[] Consumers { get; init; }
+}
+
+/// <summary>The messages of a queue, and its rates a second. Null is unknown: a queue that is down has no figures.</summary>
+public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consumers)
+{
+    public double? PublishRate { get; init; }
+
+    public double? DeliverRate { get; init; }
+
+    public double? RedeliverRate { get; init; }
+
+    public double? AckRate { get; init; }
+}
+
+/// <summary>A consumer of AMQP with its tag and user, or a member of a share group with its id and client.</summary>
+public sealed record QueueConsumer(string Id, string Client)
+{
+    /// <summary>Null for a member.</summary>
+    public string? Connection { get; init; }
+
+    /// <summary>0 for no limit, and null for a member.</summary>
+    public int? Prefetch { get; init; }
+
+    public bool Acknowledges { get; init; } = true;
+}
+
+/// <summary>The topic and the group of a durable queue.</summary>
+/// <param name="HoldsDeadLetters">It is bound behind a dead-letter exchange, and has none itself.</param>
+public sealed record AmqpQueueStorage(string Vhost, string Name, string Topic, string Group, bool HoldsDeadLetters)
+{
+    internal bool IsHidden { get; init; }
+}
+
+/// <summary>An exchange of AMQP. Only one that delays has pending messages, and a topic for them.</summary>
+public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, string? Topic, AmqpBindingRow[] Bindings);
+
+public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments);
+
+public sealed record AmqpConnectionRow(string Vhost, string Name, string Client, string User, string State, int Channels, long ConnectedMs);

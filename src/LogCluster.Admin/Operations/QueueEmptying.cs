@@ -1,0 +1,102 @@
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Admin.Queues;
+using LogCluster.Records;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// Takes the messages out of a queue: it purges them, or moves them into another queue. That covers all that the queue has when the plan is
+/// applied. Except in a purge of AMQP, it holds running consumers meanwhile.
+/// </summary>
+/// <param name="target">Null for a purge.</param>
+public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo? target)
+{
+    private bool IsAmqpPurge => target is null && queue.IsDeclared;
+
+    public async Task<EmptyingPlan> PlanAsync()
+    {
+        var (ready, unacknowledged) = (
+            queue.Figures.Ready ?? throw new AdminException($"No node serves the queue {queue.Name} now, so its messages are unknown."),
+            queue.Figures.Unacknowledged ?? 0
+        );
+        if (IsAmqpPurge)
+            return new(ready, Pauses: false, [new PlanWarning.MessagesPurged(ready, unacknowledged)]);
+        var guard = (await OffsetPlan.OfAsync(admin, queue.RequireGroup(), [])).Warnings;
+        var pauses = guard.Contains(new PlanWarning.GroupRunning(queue.RequireGroup(), CanBeHeld: true));
+        List<PlanWarning> warnings = pauses ? [new PlanWarning.ConsumersPaused()] : [.. guard];
+        if (target is null)
+            return new(ready + unacknowledged, pauses, [new PlanWarning.MessagesPurged(ready + unacknowledged, KeptCount: 0), .. warnings]);
+
+        var topic = target.RequireTopic();
+        if (queue.Topics.Contains(topic, StringComparer.Ordinal))
+            throw new AdminException($"The queue {queue.Name} reads the topic {topic} itself, so it would get the messages again.");
+        _ = await FindExactAsync();
+        if (unacknowledged > 0)
+            warnings.Add(new PlanWarning.UnacknowledgedMoved(unacknowledged));
+        if (!target.IsDeclared)
+            warnings.Add(new PlanWarning.RecordsRepeated(topic));
+        return new(ready + unacknowledged, pauses, warnings);
+    }
+
+    /// <summary>Returns the number of messages. A move copies them first, so a failure may double some, but loses none.</summary>
+    public async Task<long> ApplyAsync(EmptyingPlan plan, CancellationToken cancellation)
+    {
+        if (IsAmqpPurge)
+        {
+            await new ManagementClient(admin.Cluster).PurgeAsync(queue.Vhost, queue.Name);
+            return plan.Count;
+        }
+
+        var group = queue.RequireGroup();
+        try
+        {
+            await (plan.Pauses ? admin.Holds.HoldAsync(group) : admin.Holds.RequireChangeableAsync(group));
+            var messages = await (target is null ? OpenMessages.FindAsync(admin, queue) : FindExactAsync());
+            var count = target is null ? plan.Count : await CopyAsync(messages, target.RequireTopic(), cancellation);
+            await admin.Commits.EndBelowAsync(group, messages.Ends);
+            return count;
+        }
+        finally
+        {
+            if (plan.Pauses)
+                await admin.Holds.ReleaseAsync(group);
+        }
+    }
+
+    private async Task<OpenMessages> FindExactAsync() =>
+        await OpenMessages.FindAsync(admin, queue) is { IsExact: true } messages
+            ? messages
+            : throw new AdminException(
+                $"The queue {queue.Name} has finished some messages out of order, and does not say which: "
+                    + "it has priorities, or Apache Kafka or an older node keeps its state. A move would repeat them."
+            );
+
+    private async Task<long> CopyAsync(OpenMessages messages, string topic, CancellationToken cancellation)
+    {
+        var count = 0L;
+        using var producer = await RecordProducer.CreateAsync(
+            admin.Cluster,
+            await admin.Cluster.RequireTopicAsync(topic),
+            new() { Codec = CompressionCodec.Gzip }
+        );
+        await foreach (var record in messages.ReadAsync(cancellation))
+        {
+            await producer.AppendAsync(
+                partition: null,
+                admin.Cluster.Time.WallClockMs(),
+                record.Key,
+                record.Value,
+                [.. record.Headers.Select(header => RecordHeader.Of(header.Key, header.Value))]
+            );
+            count++;
+        }
+
+        await producer.FlushAsync();
+        return count;
+    }
+}
+
+/// <summary>The messages that a queue would lose now, and whether its consumers must be held for that.</summary>
+public sealed record EmptyingPlan(long Count, bool Pauses, IReadOnlyList<PlanWarning> Warnings);

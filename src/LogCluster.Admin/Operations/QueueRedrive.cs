@@ -1,0 +1,72 @@
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Configs;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.DeadLetters;
+using LogCluster.Admin.Queues;
+using LogCluster.Admin.Topics;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// A <see cref="Redrive"/> of the dead letters in a queue, which then leave it. For a share group with a dead-letter topic, it sends back
+/// those that the group has given up.
+/// </summary>
+/// <param name="filter">Its origin is a topic.</param>
+public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterFilter filter)
+{
+    public async Task<RedrivePlan> PlanAsync(CancellationToken cancellation)
+    {
+        var query = await QueryAsync();
+        using var redrive = new Redrive(admin, query, target: null);
+        try
+        {
+            var plan = await redrive.PlanAsync(cancellation);
+            var ofQueues = (await new ManagementClient(admin.Cluster).StorageAsync()).Where(one => one.Topic == one.Group);
+            // The own topic of a declared queue has no other readers.
+            var warnings = plan.Warnings.Except(ofQueues.Select(one => new PlanWarning.RecordsRepeated(one.Topic)));
+            return plan with { Warnings = EndsLetters(query) ? [.. warnings, new PlanWarning.RedrivenLettersEnded()] : [.. warnings] };
+        }
+        catch (AdminException e) when (e.Fault == AdminFault.OriginUnknown)
+        {
+            throw new AdminException(
+                $"Not all messages of {queue.Name} are dead letters that name their origin. "
+                    + "Redrive the queue that holds the dead letters, select one origin, or move the messages."
+            );
+        }
+    }
+
+    /// <summary>Returns the number of letters that were sent.</summary>
+    public async Task<long> ApplyAsync(RedrivePlan plan, CancellationToken cancellation)
+    {
+        var query = await QueryAsync();
+        using var redrive = new Redrive(admin, query, target: null);
+        var count = await redrive.ApplyAsync(plan, _ => { }, cancellation);
+        if (EndsLetters(query))
+            await EndRedrivenAsync(query, cancellation);
+        return count;
+    }
+
+    /// <summary>The letters are the queue's own messages, and no consumer will take them.</summary>
+    private bool EndsLetters(DeadLetterQuery query) => query.From is not null && queue.Figures is { Consumers: 0, Ready: > 0 };
+
+    private async Task<DeadLetterQuery> QueryAsync()
+    {
+        var group = queue.RequireGroup();
+        if (!queue.IsDeclared && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } own)
+            return new(own, filter with { Group = group });
+        // The topic still has the letters that the queue has finished.
+        return (await admin.Commits.FetchAsync(group)).ToList() is [var (id, start)]
+            ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset))
+            : throw new AdminException($"The queue {queue.Name} has no dead-letter topic, and does not read exactly one partition.");
+    }
+
+    /// <summary>Ends the letters up to the first one that has not been sent back.</summary>
+    private async Task EndRedrivenAsync(DeadLetterQuery query, CancellationToken cancellation)
+    {
+        var ends = new Dictionary<TopicPartition, long>();
+        var letters = new DeadLetterClient(admin).ReadAsync(query with { Filter = new() }, cancellation);
+        await foreach (var (letter, _) in letters.TakeWhile(one => one.IsRedriven))
+            ends[letter.Record.Partition] = letter.Record.Offset + 1;
+        await admin.Commits.EndBelowAsync(queue.RequireGroup(), ends);
+    }
+}

@@ -1,0 +1,61 @@
+using System.Runtime.CompilerServices;
+using LogCluster.Admin.Logs;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Queues;
+
+/// <summary>
+/// The messages of a queue that are ready or unacknowledged at one moment. It reads them from the log, so it takes none away and marks none
+/// as redelivered. Read them once.
+/// </summary>
+public sealed class OpenMessages
+{
+    private readonly RecordFetcher _fetcher;
+
+    /// <summary>Lacks the partitions whose coordinator does not say which records are finished.</summary>
+    private readonly Dictionary<TopicPartition, List<QueueOutline.OffsetSpan>> _live = [];
+
+    private OpenMessages(RecordFetcher fetcher) => _fetcher = fetcher;
+
+    /// <summary>False if finished messages may be among them: with priorities, on Apache Kafka, or on an older node.</summary>
+    public bool IsExact { get; private set; } = true;
+
+    /// <summary>The offset after the last message, for each partition that has any.</summary>
+    internal Dictionary<TopicPartition, long> Ends { get; } = [];
+
+    public static async Task<OpenMessages> FindAsync(AdminClient admin, QueueInfo queue)
+    {
+        var states = await admin.Commits.OutlineAsync(queue.RequireGroup());
+        var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys));
+        foreach (var (id, state) in states)
+        {
+            var end = found._fetcher.Ends[id];
+            var start = found._fetcher.Positions[id] = Math.Clamp(state.Offset, Math.Min(found._fetcher.Positions[id], end), end);
+            if (start < end)
+                found.Ends[id] = end;
+            if (state.Queue?.Outline is { HasPriorities: false } outline)
+                found._live[id] = outline.Live;
+            else
+                found.IsExact &= start == end || state.Queue?.Open >= end - start;
+        }
+
+        return found;
+    }
+
+    /// <summary>In the order of each partition.</summary>
+    public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
+    {
+        await foreach (var record in _fetcher.ReadAsync(cancellation))
+        {
+            var spans = _live.GetValueOrDefault(record.Partition);
+            var next = spans?.Find(span => record.Offset < span.End);
+            if (spans is null || next?.First <= record.Offset)
+                yield return record;
+            else if (next is not null)
+                _fetcher.Positions[record.Partition] = Math.Max(
+                    _fetcher.Positions[record.Partition],
+                    Math.Min(next.First, Ends[record.Partition])
+                );
+        }
+    }
+}

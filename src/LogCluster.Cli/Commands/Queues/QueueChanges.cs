@@ -1,0 +1,273 @@
+using System.CommandLine;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
+using LogCluster.Admin.Queues;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Messages;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Queues;
+
+/// <summary>The commands of <c>logctl queues</c> that change a queue.</summary>
+internal static class QueueChanges
+{
+    public static LogctlCommand CreateOne(CommonOptions common)
+    {
+        var name = new Argument<string>("name") { Description = "Name of the new queue." };
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Its virtual host. Default: /.");
+        var topic = Parameter.WithValue<string?>("--topic", "NAME", "Makes it a share group on this topic, which need not exist.", "-t");
+        var settings = NamedValues.Option("--config", "An argument such as x-max-length=1000, or a setting of a share group; repeatable.");
+        var bindings = Parameter.Repeatable("--bind", "EXCHANGE[:KEY]", "Binds it to an exchange of AMQP; repeatable.");
+        return new LogctlCommand(
+            "create",
+            "Creates a durable queue of AMQP. With --topic, or in a cluster without AMQP, it creates a share group.",
+            "logctl queues create jobs --config x-dead-letter-exchange= --config x-dead-letter-routing-key=parked",
+            "logctl queues create workers --topic orders --config share.delivery.count.limit=3"
+        )
+        {
+            name,
+            host,
+            topic,
+            settings,
+            bindings,
+        }.WithChange(common, async context =>
+        {
+            var values = new Dictionary<string, string>(StringComparer.Ordinal);
+            foreach (var (key, value) in NamedValues.ParseSettings(settings.Name, context.Get(settings)))
+                values[key] = value;
+            var creation = new QueueCreation(
+                context.Admin,
+                new(context.Get(name), context.Get(host), context.Get(topic), values, context.Get(bindings) ?? [])
+            );
+            var plan = await creation.PlanAsync();
+            if (!context.IsDryRun)
+                await creation.ApplyAsync(plan);
+            using var rows = context.Rows("queue", "vhost", "kind");
+            rows.Write(
+                context.Get(name),
+                plan.Vhost,
+                plan.Topic is null ? "AMQP" : $"share group on the {(plan.CreatesTopic ? "new " : "")}topic {plan.Topic}"
+            );
+        });
+    }
+
+    public static LogctlCommand Publish(CommonOptions common)
+    {
+        var headers = NamedValues.Option("--header", "A header for every message; repeatable.");
+        var command = new LogctlCommand(
+            "publish",
+            "Publishes one message for each line of stdin.",
+            "echo hello | logctl queues publish jobs"
+        )
+        {
+            headers,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var pairs = NamedValues.Parse(headers.Name, context.Get(headers));
+            var queue = await named.RequireAsync(context);
+            if (context.OnlyPreviews($"publish the input to {queue.Name}"))
+                return;
+            using var publisher = new QueuePublisher(context.Admin, queue, pairs);
+            await using var input = Console.OpenStandardInput();
+            var (lines, count) = (new LineSource(input, publisher.FlushAsync), 0L);
+            try
+            {
+                for (; await lines.ReadAsync(context.Cancellation) is { } line; count++)
+                    await publisher.PublishAsync(line);
+            }
+            catch (AdminException e) when (queue.IsDeclared && count > 0)
+            {
+                throw new LogctlException($"Line {count + 1}: {e.Message} The lines before it were published.");
+            }
+
+            await publisher.FlushAsync();
+            if (!Console.IsErrorRedirected)
+                CommandContext.Errors.WriteLine($"Published {Plural.Of(count, "message")}.");
+        });
+    }
+
+    public static LogctlCommand Skip(CommonOptions common)
+    {
+        var offset = Parameter.WithValue<long?>("--offset", "N", "The message to end. Default: the one that has failed most often.");
+        var partition = Parameter.WithValue<int?>("--partition", "N", "Its partition. Default: the one with the worst verdict.", "-p");
+        var keeper = Parameter.WithValue<string?>("--dead-letter", "QUEUE|TOPIC", "Copies the message there first, for a later redrive.");
+        var execute = ExecuteOption.Create();
+        var command = new LogctlCommand(
+            "skip",
+            "Ends one message, such as a poison message. Running consumers pause for a moment.",
+            "logctl queues skip jobs",
+            "logctl queues skip jobs --dead-letter parked --execute"
+        )
+        {
+            offset,
+            partition,
+            keeper,
+            execute,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
+                throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset needs --partition.");
+            var kept = context.Get(keeper);
+            var topic = kept is null ? null : await context.Queues.TopicAsync(kept, queue.Vhost);
+            var skip = new HeldSkip(context.Admin, queue.RequireGroup(), queue.RequireOpenPartition(context.Get(partition)), topic);
+            var plan = await skip.PlanAsync(context.Get(offset), context.Cancellation);
+            if (context.Get(execute))
+                await skip.ApplyAsync(plan);
+            var record = plan.Skip.Record;
+            var action = ExecuteOption.Action(context, execute, kept is null ? "skip" : $"skip into {kept}");
+            using (var rows = context.Rows("queue", "record", "value", "action"))
+                rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.Value) ?? ""), action);
+            ExecuteOption.Remind(context, execute, plan.Warnings);
+        });
+    }
+
+    public static LogctlCommand Purge(CommonOptions common)
+    {
+        var execute = ExecuteOption.Create();
+        var command = new LogctlCommand("purge", "Ends all messages that wait in a queue.", "logctl queues purge jobs --execute")
+        {
+            execute,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+            await EmptyAsync(context, execute, await named.RequireAsync(context), target: null)
+        );
+    }
+
+    public static LogctlCommand Move(CommonOptions common)
+    {
+        var target = new Argument<string>("target") { Description = "The queue that gets them." };
+        var host = Parameter.WithValue<string?>(
+            "--target-vhost",
+            "NAME",
+            "Its virtual host, or '' for a share group. Default: that of the first queue."
+        );
+        var execute = ExecuteOption.Create();
+        var command = new LogctlCommand(
+            "move",
+            "Moves all messages into another queue, with their properties. Running consumers pause meanwhile.",
+            "logctl queues move jobs jobs-later --execute"
+        )
+        {
+            target,
+            host,
+            execute,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            var survey = new QueueSurvey(context.Admin, context.Cancellation);
+            var near = context.Get(host) ?? (queue.IsDeclared ? queue.Vhost : null);
+            await EmptyAsync(context, execute, queue, await survey.RequireAsync(context.Get(target), near));
+        });
+    }
+
+    public static LogctlCommand Redrive(CommonOptions common)
+    {
+        var origin = Parameter.WithValue<string?>("--origin", "QUEUE|TOPIC", "Only those that died there.");
+        var reason = Parameter.WithValue<string?>("--reason", "TEXT", "Only those whose reason contains this text.");
+        var execute = ExecuteOption.Create();
+        var command = new LogctlCommand(
+            "redrive",
+            "Sends the dead letters in a queue back, each once. For a share group with a dead-letter topic, it sends back the group's own.",
+            "logctl queues redrive parked --execute"
+        )
+        {
+            origin,
+            reason,
+            execute,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            var topic = context.Get(origin) is { } typed ? await context.Queues.TopicAsync(typed, queue.Vhost) : null;
+            var redrive = new QueueRedrive(context.Admin, queue, new(topic, Reason: context.Get(reason)));
+            var plan = await redrive.PlanAsync(context.Cancellation);
+            if (context.Get(execute))
+                await redrive.ApplyAsync(plan, context.Cancellation);
+            using (var rows = context.List("No dead letters are left to send back.", "origin", "messages", "action", "reason"))
+            {
+                foreach (var count in plan.Open)
+                {
+                    var name = await context.Queues.NameOfTopicAsync(count.Kind.Topic!);
+                    rows.Write(name, count.Waiting, ExecuteOption.Action(context, execute, "send back"), count.Kind.Reason);
+                }
+            }
+
+            if (plan.Open.Count > 0 || plan.Warnings.Count > 0)
+                ExecuteOption.Remind(context, execute, plan.Warnings);
+        });
+    }
+
+    public static LogctlCommand Hold(CommonOptions common, bool isHeld)
+    {
+        var (verb, description) = isHeld
+            ? ("hold", "Stops the deliveries of a queue. Its consumers wait without an error, and publishers go on.")
+            : ("release", "Ends a hold.");
+        var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs");
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            var hold = new GroupHold(context.Admin, queue.RequireGroup());
+            var plan = await hold.PlanAsync(isHeld);
+            if (context.OnlyPreviews($"{verb} the queue {queue.Name}"))
+                return;
+            var hasChanged = await hold.ApplyAsync(plan);
+            using var rows = context.Rows("queue", "action");
+            rows.Write(
+                queue.Name,
+                isHeld ? "held"
+                    : hasChanged ? "released"
+                    : "was not held"
+            );
+        });
+    }
+
+    public static LogctlCommand Delete(CommonOptions common)
+    {
+        var execute = ExecuteOption.Create();
+        var command = new LogctlCommand(
+            "delete",
+            "Deletes a queue of AMQP with its messages, or a share group without its topics.",
+            "logctl queues delete jobs --execute"
+        )
+        {
+            execute,
+        };
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            var deletion = new QueueDeletion(context.Admin, queue);
+            var warnings = deletion.Plan();
+            if (context.Get(execute))
+                await deletion.ApplyAsync();
+            using (var rows = context.Rows("queue", "vhost", "ready", "action"))
+                rows.Write(queue.Name, queue.Vhost, queue.Figures.Ready, ExecuteOption.Action(context, execute, "delete"));
+            ExecuteOption.Remind(context, execute, warnings);
+        });
+    }
+
+    private static async Task EmptyAsync(CommandContext context, Option<bool> execute, QueueInfo queue, QueueInfo? target)
+    {
+        var emptying = new QueueEmptying(context.Admin, queue, target);
+        var plan = await emptying.PlanAsync();
+        var count = context.Get(execute) ? await emptying.ApplyAsync(plan, context.Cancellation) : plan.Count;
+        using (var rows = context.Rows("queue", "vhost", "messages", "action"))
+            rows.Write(
+                queue.Name,
+                queue.Vhost,
+                count,
+                ExecuteOption.Action(context, execute, target is null ? "purge" : $"move to {target.Name}")
+            );
+        ExecuteOption.Remind(context, execute, plan.Warnings);
+    }
+}

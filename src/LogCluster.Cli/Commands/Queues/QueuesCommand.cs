@@ -1,0 +1,255 @@
+using System.CommandLine;
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Operations;
+using LogCluster.Admin.Queues;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Commands.Messages;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Queues;
+
+/// <summary><c>logctl queues</c>: shows the queues of AMQP and the share groups as one kind, and their consumers.</summary>
+internal static class QueuesCommand
+{
+    /// <summary>The rates of a share group come from two samples that lie so far apart.</summary>
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly string[] Columns =
+    [
+        "queue",
+        "vhost",
+        "verdict",
+        "ready",
+        "unacked",
+        "consumers",
+        "publishRate|in",
+        "deliverRate|out",
+        "ackRate|acks",
+        "topics",
+        "bindings",
+    ];
+
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "queues",
+            "Shows and changes queues, whether clients of RabbitMQ or share consumers read them.",
+            "logctl queues list",
+            "logctl queues describe jobs"
+        )
+        {
+            List(common),
+            Describe(common),
+            Peek(common),
+            QueueChanges.CreateOne(common),
+            QueueChanges.Publish(common),
+            QueueChanges.Skip(common),
+            QueueChanges.Purge(common),
+            QueueChanges.Move(common),
+            QueueChanges.Redrive(common),
+            QueueChanges.Hold(common, isHeld: true),
+            QueueChanges.Hold(common, isHeld: false),
+            QueueChanges.Delete(common),
+            Consumers(common),
+            Connections(common),
+            Close(common),
+        };
+
+    private static LogctlCommand List(CommonOptions common)
+    {
+        var (host, watch) = (Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host."), WatchOption.Create());
+        return new LogctlCommand(
+            "list",
+            "Lists the queues, with their verdicts, messages and rates per second.",
+            "logctl queues list --watch"
+        )
+        {
+            host,
+            watch,
+        }.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+            {
+                var queues = await WithRatesAsync(context, () =>
+                    new QueueSurvey(context.Admin, context.Cancellation).ListAsync(context.Get(host))
+                );
+                using var rows = context.List("No queues.", Columns);
+                queues.ForEach(queue => rows.Write(CellsOf(queue)));
+            }));
+    }
+
+    private static LogctlCommand Describe(CommonOptions common)
+    {
+        var watch = WatchOption.Create();
+        var command = new LogctlCommand("describe", "Says how a queue is doing, why, and what to try next.", "logctl queues describe jobs")
+        {
+            watch,
+        };
+        var named = new QueueArgument(command);
+        return command.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
+            {
+                var queue = (await WithRatesAsync(context, async () => [await named.RequireAsync(context)]))[0];
+                var text = QueueText.VerdictOf(queue);
+                if (context.Format != OutputFormat.Table)
+                {
+                    using var all = context.Rows([.. Columns, "group", "arguments", "policy", "sentence", "next"]);
+                    all.Write([.. CellsOf(queue), queue.Group, queue.Arguments, queue.Policy, text.Sentence, text.Next]);
+                    return;
+                }
+
+                await context.Output.WriteLineAsync(SafeText.Escape(text.Sentence));
+                using (var rows = context.Rows(Columns))
+                    rows.Write(CellsOf(queue));
+                foreach (
+                    var (title, line) in new[]
+                    {
+                        ("Arguments", string.Join(", ", queue.Arguments)),
+                        ("Policy", queue.Policy),
+                        ("Next", text.Next),
+                    }
+                )
+                {
+                    if (!string.IsNullOrEmpty(line))
+                        await context.Output.WriteLineAsync($"{title}: {SafeText.Escape(line)}");
+                }
+            }));
+    }
+
+    private static LogctlCommand Peek(CommonOptions common)
+    {
+        var (count, print) = (CountOption.Create("Prints the first N messages.", 10), new PrintOptions(RecordFormat.Table));
+        var command = new LogctlCommand(
+            "peek",
+            "Prints the messages that are ready or unacknowledged. It takes none away, and marks none as redelivered.",
+            "logctl queues peek jobs",
+            "logctl queues peek parked --count 1 -o json"
+        )
+        {
+            count,
+        };
+        var named = new QueueArgument(command);
+        print.AddTo(command);
+        return command.WithAction(common, async context =>
+        {
+            print.CheckFormat(context);
+            var messages = await OpenMessages.FindAsync(context.Admin, await named.RequireAsync(context));
+            if (!messages.IsExact)
+                CommandContext.Errors.WriteLine("The queue may have finished some of these out of order.");
+            using var printer = print.CreatePrinter(context);
+            await ConsumeCommand.PrintAsync(messages.ReadAsync(context.Cancellation), printer, context.Get(count));
+        });
+    }
+
+    private static LogctlCommand Consumers(CommonOptions common)
+    {
+        var command = new LogctlCommand(
+            "consumers",
+            "Lists the consumers of a queue, with their connections.",
+            "logctl queues consumers jobs"
+        );
+        var named = new QueueArgument(command);
+        return command.WithAction(common, async context =>
+        {
+            var queue = await named.RequireAsync(context);
+            using (var rows = context.List("No consumers that you may see.", "consumer", "client", "prefetch", "acks", "connection"))
+            {
+                foreach (var one in queue.Consumers)
+                    rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection);
+            }
+
+            if (queue.Diagnosed is { Verdict.IsProblem: true } && queue.Consumers is [{ Connection: { } connection }, ..])
+            {
+                await context.Output.FlushAsync(context.Cancellation);
+                CommandContext.Errors.WriteLine(
+                    $"To take its messages back from a consumer: logctl queues close {connection.Split(' ')[0]}"
+                );
+            }
+        });
+    }
+
+    private static LogctlCommand Connections(CommonOptions common)
+    {
+        var (host, watch) = (Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host."), WatchOption.Create());
+        return new LogctlCommand("connections", "Lists the AMQP connections of all nodes.", "logctl queues connections")
+        {
+            host,
+            watch,
+        }.WithAction(common, context =>
+            WatchOption.RunAsync(context, watch, async () =>
+                Show(context, await new ManagementClient(context.Cluster).ConnectionsAsync(context.Get(host)))
+            )
+        );
+    }
+
+    private static LogctlCommand Close(CommonOptions common)
+    {
+        var name = new Argument<string>("connection")
+        {
+            Description = "The address of its client, or the name of a client for all of its own.",
+        };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand("close", "Closes connections of AMQP.", "logctl queues close 10.0.0.7:51234 --execute")
+        {
+            name,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var closing = new ConnectionClosing(context.Admin);
+            var plan = await closing.PlanAsync(context.Get(name));
+            if (context.Get(execute))
+                await closing.ApplyAsync(plan);
+            Show(context, plan.Connections.Select(one => context.Get(execute) ? one with { State = "closed" } : one));
+            ExecuteOption.Remind(context, execute, plan.Warnings);
+        });
+    }
+
+    private static void Show(CommandContext context, IEnumerable<AmqpConnectionRow> connections)
+    {
+        using var rows = context.List("No AMQP connections.", "connection", "vhost", "client", "user", "state", "channels", "since");
+        foreach (var row in connections)
+            rows.Write(row.Name, row.Vhost, row.Client, row.User, row.State, row.Channels, TimeText.ToIso(row.ConnectedMs));
+    }
+
+    private static async Task<List<QueueInfo>> WithRatesAsync(CommandContext context, Func<Task<List<QueueInfo>>> sample)
+    {
+        var first = await sample();
+        if (first.TrueForAll(queue => queue.IsDeclared))
+            return first;
+        await Task.Delay(SampleInterval, context.Cancellation);
+        var former = first.ToDictionary(queue => (queue.Vhost, queue.Name));
+        return (await sample()).ConvertAll(queue => queue.WithRatesSince(former.GetValueOrDefault((queue.Vhost, queue.Name))));
+    }
+
+    private static object?[] CellsOf(QueueInfo queue) =>
+        [
+            queue.Name,
+            queue.Vhost,
+            Shown.BadIf(QueueText.IsProblem(queue), QueueText.ConditionOf(queue)),
+            queue.Figures.Ready,
+            queue.Figures.Unacknowledged,
+            queue.Figures.Consumers,
+            queue.Figures.PublishRate,
+            queue.Figures.DeliverRate,
+            queue.Figures.AckRate,
+            queue.Topics,
+            Array.ConvertAll(queue.Bindings, binding => $"{binding.Source}:{binding.Key}".TrimEnd(':')),
+        ];
+}
+
+/// <summary>The argument and the option that name one queue.</summary>
+internal sealed class QueueArgument
+{
+    private readonly Argument<string> _name = new("queue") { Description = "Name of the queue." };
+
+    private readonly Option<string?> _host = Parameter.WithValue<string?>(
+        "--vhost",
+        "NAME",
+        "Its virtual host, if several queues have this name. A share group has the empty one."
+    );
+
+    public QueueArgument(Command command)
+    {
+        command.Arguments.Insert(0, _name);
+        command.Options.Add(_host);
+    }
+
+    public Task<QueueInfo> RequireAsync(CommandContext context) =>
+        new QueueSurvey(context.Admin, context.Cancellation).RequireAsync(context.Get(_name), context.Get(_host));
+}

@@ -1,0 +1,234 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Operations;
+using LogCluster.Admin.Queues;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>
+/// Queues, whichever protocol reads them. A share group has the empty virtual host. A skip and a hold are those of the queue's group.
+/// </summary>
+internal static class QueueApi
+{
+    private const int MessagesMax = 50;
+
+    public static void Map(RouteGroupBuilder api)
+    {
+        api.MapGet("/queues", ListAsync).WithSummary("All queues of AMQP and all share groups, with their verdicts.");
+        api.MapPost("/queues", CreateAsync).WithSummary("Creates a queue of AMQP, or a share group.");
+        api.MapGet("/queue-names", NamesAsync).WithSummary("The topic and the group of each durable queue of AMQP.");
+        api.MapGet("/queue", DescribeAsync).WithSummary("A queue with its consumers and bindings.");
+        api.MapGet("/queue/messages", PeekAsync).WithSummary("The first 50 open messages. It takes none away.");
+        api.MapPost("/queue/messages", PublishAsync).WithSummary("Publishes one message.");
+        api.MapGet("/queue/emptying", PlanEmptyingAsync).WithSummary("Previews a purge, or a move if it has a target.");
+        api.MapPost("/queue/emptying", EmptyAsync).WithSummary("Purges or moves all messages that the queue has now.");
+        api.MapGet("/queue/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of the dead letters in a queue.");
+        api.MapPost("/queue/redrive", RedriveAsync).WithSummary("Sends them back, each once.");
+        api.MapGet("/queue/deletion", PlanDeletionAsync).WithSummary("Previews the deletion of a queue.");
+        api.MapDelete("/queue", DeleteAsync).WithSummary("Deletes a queue of AMQP with its messages, or a share group.");
+        api.MapGet("/connections", ConnectionsAsync).WithSummary("The AMQP connections of all nodes.");
+        api.MapGet("/connections/closing", PlanClosingAsync).WithSummary("Previews the closing of a connection.");
+        api.MapDelete("/connections", CloseAsync).WithSummary("Closes a connection of AMQP.");
+    }
+
+    private static Task<QueueInfo> RequireAsync(AdminClient admin, string name, string vhost) =>
+        new QueueSurvey(admin, CancellationToken.None).RequireAsync(name, vhost);
+
+    private static Task<View<QueueRow[]>> ListAsync(Session session) => session.ViewAsync<QueueRow[]>("queues", async (admin, former) =>
+        {
+            var before = (former ?? []).ToDictionary(row => (row.Vhost, row.Name), row => row.Sample);
+            var queues = await new QueueSurvey(admin, CancellationToken.None).ListAsync();
+            return [.. queues.Select(queue => RowOf(queue, before.GetValueOrDefault((queue.Vhost, queue.Name))))];
+        });
+
+    private static Task<View<QueueRow>> DescribeAsync(Session session, string name, string vhost = "") =>
+        session.ViewAsync<QueueRow>($"queue {vhost.Length} {vhost} {name}", async (admin, former) =>
+            RowOf(await RequireAsync(admin, name, vhost), former?.Sample)
+        );
+
+    private static QueueRow RowOf(QueueInfo queue, QueueInfo? former)
+    {
+        var text = QueueText.VerdictOf(queue);
+        return new(
+            queue.Vhost,
+            queue.Name,
+            queue.Group,
+            queue.Topics,
+            queue.WithRatesSince(former).Figures,
+            QueueText.ConditionOf(queue),
+            QueueText.IsProblem(queue),
+            text.Sentence,
+            text.Next,
+            queue.Diagnosed is null ? [] : Remedies.Of(queue.Diagnosed),
+            queue.Diagnosed?.Notes?.IsHeld,
+            queue.Consumers,
+            queue.Bindings,
+            queue.Arguments,
+            queue.Policy
+        )
+        {
+            Sample = queue,
+        };
+    }
+
+    private static Task<View<AmqpQueueStorage[]>> NamesAsync(Session session) =>
+        session.ViewAsync("queue names", async admin => (await new ManagementClient(admin.Cluster).StorageAsync()).ToArray());
+
+    private static Task<Outcome> CreateAsync(Session session, NewQueue body) =>
+        session.ChangeAsync(async admin =>
+        {
+            if (Array.Exists(body.Bindings, binding => binding is null))
+                throw Input.BadRequest("A binding cannot be null.");
+            var settings = body.Settings.ToDictionary(
+                one => one.Key,
+                one => Units.ParseSetting(one.Key, one.Value ?? ""),
+                StringComparer.Ordinal
+            );
+            var creation = new QueueCreation(admin, body with { Settings = settings });
+            await creation.ApplyAsync(await creation.PlanAsync());
+            return $"Created {body.Name}.";
+        });
+
+    private static Task<View<MessageList>> PeekAsync(Session session, string name, string vhost = "") =>
+        session.ViewAsync($"messages {vhost.Length} {vhost} {name}", async admin =>
+        {
+            var messages = await OpenMessages.FindAsync(admin, await RequireAsync(admin, name, vhost));
+            var first = messages.ReadAsync(CancellationToken.None).Take(MessagesMax);
+            return new MessageList(
+                await first.Select(record => new MessageRow(record.Partition.Topic, RecordApi.ListedRowOf(record))).ToArrayAsync(),
+                messages.IsExact
+            );
+        });
+
+    private static Task<Outcome> PublishAsync(Session session, NewMessage body, string name, string vhost = "") =>
+        session.ChangeAsync(async admin =>
+        {
+            var headers = body.Headers.Select(header => KeyValuePair.Create(header.Key, header.Value ?? ""));
+            using var publisher = new QueuePublisher(admin, await RequireAsync(admin, name, vhost), [.. headers]);
+            await publisher.PublishAsync(body.Body);
+            await publisher.FlushAsync();
+            return $"Published to {name}.";
+        });
+
+    private static async Task<QueueEmptying> EmptyingAsync(
+        AdminClient admin,
+        string name,
+        string vhost,
+        string? target,
+        string targetVhost
+    ) => new(admin, await RequireAsync(admin, name, vhost), target is null ? null : await RequireAsync(admin, target, targetVhost));
+
+    private static Task<Preview> PlanEmptyingAsync(
+        Session session,
+        string name,
+        string? target,
+        string vhost = "",
+        string targetVhost = ""
+    ) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await (await EmptyingAsync(admin, name, vhost, target, targetVhost)).PlanAsync();
+            var preview = Preview.Of(plan.Warnings);
+            var messages = Plural.Of(plan.Count, "message");
+            Difference[] gain = target is null ? [] : [new(target, null, $"{messages} more")];
+            return preview with { IsReady = preview.IsReady && plan.Count > 0, Changes = [new(name, messages, "none"), .. gain] };
+        });
+
+    private static Task<Outcome> EmptyAsync(Session session, string name, string? target, string vhost = "", string targetVhost = "") =>
+        session.ChangeAsync(async admin =>
+        {
+            var emptying = await EmptyingAsync(admin, name, vhost, target, targetVhost);
+            // A move that ends halfway would double messages, so it goes on without its browser.
+            var count = await emptying.ApplyAsync(await emptying.PlanAsync(), CancellationToken.None);
+            return target is null ? $"Purged {name}." : $"Moved {Plural.Of(count, "message")} to {target}.";
+        });
+
+    private static Task<Preview> PlanRedriveAsync(
+        Session session,
+        string name,
+        string? origin,
+        CancellationToken aborted,
+        string vhost = ""
+    ) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await new QueueRedrive(admin, await RequireAsync(admin, name, vhost), new(origin)).PlanAsync(aborted);
+            return Preview.Of(plan.Warnings) with
+            {
+                IsReady = plan.Open.Count > 0 || plan.Warnings.Count > 0,
+                DeadLetters = DeadLetterApi.RowsOf(plan.Open),
+            };
+        });
+
+    private static Task<Outcome> RedriveAsync(Session session, string name, string? origin, CancellationToken aborted, string vhost = "") =>
+        session.ChangeAsync(async admin =>
+        {
+            var redrive = new QueueRedrive(admin, await RequireAsync(admin, name, vhost), new(origin));
+            return $"Sent {Plural.Of(await redrive.ApplyAsync(await redrive.PlanAsync(aborted), aborted), "message")} back.";
+        });
+
+    private static Task<Preview> PlanDeletionAsync(Session session, string name, string vhost = "") =>
+        session.CallAsync(async admin => Preview.Of(new QueueDeletion(admin, await RequireAsync(admin, name, vhost)).Plan()));
+
+    private static Task<Outcome> DeleteAsync(Session session, string name, string vhost = "") =>
+        session.ChangeAsync(async admin =>
+        {
+            await new QueueDeletion(admin, await RequireAsync(admin, name, vhost)).ApplyAsync();
+            return $"Deleted {name}.";
+        });
+
+    private static Task<View<AmqpConnectionRow[]>> ConnectionsAsync(Session session) =>
+        session.ViewAsync("connections", async admin => (await new ManagementClient(admin.Cluster).ConnectionsAsync()).ToArray());
+
+    private static Task<Preview> PlanClosingAsync(Session session, string name) =>
+        session.CallAsync(async admin =>
+        {
+            var plan = await new ConnectionClosing(admin).PlanAsync(name);
+            return Preview.Of(plan.Warnings) with
+            {
+                Changes = [.. plan.Connections.Select(one => new Difference($"{one.Client} of {one.User}", one.State, "closed"))],
+            };
+        });
+
+    private static Task<Outcome> CloseAsync(Session session, string name) =>
+        session.ChangeAsync(async admin =>
+        {
+            var closing = new ConnectionClosing(admin);
+            await closing.ApplyAsync(await closing.PlanAsync(name));
+            return $"Closed {name}.";
+        });
+}
+
+/// <summary>
+/// A queue with its verdict. The condition is that of its group, Down, Temporary, NoConsumers or DeadLetters. IsHeld is null if it cannot
+/// be held.
+/// </summary>
+public sealed record QueueRow(
+    string Vhost,
+    string Name,
+    string? Group,
+    string[] Topics,
+    QueueFigures Figures,
+    string Condition,
+    bool IsProblem,
+    string Verdict,
+    string? NextCommand,
+    Remedy[] Remedies,
+    bool? IsHeld,
+    QueueConsumer[] Consumers,
+    AmqpBindingRow[] Bindings,
+    string[] Arguments,
+    string? Policy
+)
+{
+    /// <summary>The next read calculates the rates of a share group from it.</summary>
+    internal QueueInfo? Sample { get; init; }
+}
+
+/// <summary>Unless it is exact, the queue may have finished some of these messages out of order.</summary>
+public sealed record MessageList(MessageRow[] Messages, bool IsExact);
+
+public sealed record MessageRow(string Topic, RecordRow Record);
+
+public sealed record NewMessage(byte[] Body, Dictionary<string, string> Headers);

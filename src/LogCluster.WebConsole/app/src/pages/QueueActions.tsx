@@ -1,0 +1,225 @@
+import { useState } from "react";
+import { queuePath } from "../address";
+import { type Schemas, api, useOnce } from "../api";
+import { base64Of, visible } from "../bytes";
+import { letterColumns } from "./DeadLetters";
+import { Excerpt } from "./RecordDialog";
+import { useQueueNames } from "./queueNames";
+import { Table } from "../parts/Table";
+import { Change, Opener } from "../parts/dialogs";
+import { Field, Lines, Select, pairsOf } from "../parts/inputs";
+import { Planned } from "../parts/plans";
+
+type Named = { name: string; vhost: string };
+
+export function QueueActions({ queue: { name, vhost, group, isHeld } }: { queue: Schemas["QueueRow"] }) {
+  const params = { query: { name, vhost } };
+  const verb = isHeld ? "Release" : "Hold";
+  return (
+    <>
+      <Opener label="Publish" title={`Publish to ${name}`} kind="primary">
+        <Publish name={name} vhost={vhost} />
+      </Opener>
+      {group && isHeld !== null && (
+        <Opener key={verb} label={verb} title={`${verb} ${name}`}>
+          <HoldQueue group={group} isHeld={isHeld} />
+        </Opener>
+      )}
+      {group && (
+        <>
+          <Opener label="Move" title={`Move the messages of ${name}`}>
+            <MoveMessages name={name} vhost={vhost} />
+          </Opener>
+          <Opener label="Redrive" title="Send the dead letters back">
+            <RedriveQueue name={name} vhost={vhost} />
+          </Opener>
+        </>
+      )}
+      <Opener label="Purge" title={`Purge ${name}`} kind="danger">
+        <Planned
+          verb="Purge"
+          confirm={name}
+          inputs={[params]}
+          plan={(signal) => api.GET("/api/queue/emptying", { params, signal })}
+          apply={() => api.POST("/api/queue/emptying", { params })}
+        />
+      </Opener>
+      <Opener label="Delete" title={`Delete ${name}`} kind="danger">
+        <Planned
+          verb="Delete queue"
+          confirm={name}
+          next="/queues"
+          inputs={[params]}
+          plan={(signal) => api.GET("/api/queue/deletion", { params, signal })}
+          apply={() => api.DELETE("/api/queue", { params })}
+        />
+      </Opener>
+    </>
+  );
+}
+
+export function CreateQueue() {
+  return (
+    <Change
+      verb="Create"
+      preview={(field) => ({
+        subject: `Queue ${field("name")}`,
+        now: null,
+        after: field("topic") ? `a share group on ${field("topic")}` : "an empty, durable queue",
+      })}
+      send={(field) =>
+        api.POST("/api/queues", {
+          body: {
+            name: field("name"),
+            vhost: field("vhost") || null,
+            topic: field("topic") || null,
+            settings: Object.fromEntries(pairsOf(field("settings"))),
+            bindings: field("bindings").split("\n").filter(Boolean),
+          },
+        })
+      }
+    >
+      <Field label="Name" name="name" required />
+      <Field label="Virtual host" name="vhost" placeholder="/" />
+      <Lines label="Bindings" name="bindings" placeholder="exchange:key" />
+      <Lines label="Arguments" name="settings" placeholder="x-max-length=1000" hint="For a share group, its settings." />
+      <Field label="Topic" name="topic" hint="With a topic, or in a cluster without AMQP, it becomes a share group." />
+    </Change>
+  );
+}
+
+function Publish(query: Named) {
+  return (
+    <Change
+      verb="Publish"
+      preview={() => ({ subject: `Queue ${query.name}`, now: null, after: "one more message" })}
+      send={(field) =>
+        api.POST("/api/queue/messages", {
+          params: { query },
+          body: { body: base64Of(field("body")), headers: Object.fromEntries(pairsOf(field("headers"))) },
+        })
+      }
+    >
+      <Lines label="Body" name="body" rows={6} />
+      <Lines label="Headers" name="headers" placeholder="name=value" />
+    </Change>
+  );
+}
+
+export function HoldQueue({ group: name, isHeld }: { group: string; isHeld: boolean }) {
+  const params = { query: { name } };
+  return (
+    <Planned
+      verb={isHeld ? "Release" : "Hold"}
+      inputs={[name]}
+      plan={(signal) => api.GET("/api/group/hold", { params: { query: { name, isHeld: !isHeld } }, signal })}
+      apply={() => (isHeld ? api.DELETE("/api/group/hold", { params }) : api.POST("/api/group/hold", { params }))}
+    >
+      <p>
+        {isHeld
+          ? "The consumers get messages again."
+          : "The consumers stay, but get nothing until you release the queue. Publishers go on."}
+      </p>
+    </Planned>
+  );
+}
+
+/** Without an offset it takes the message that has failed most often. */
+export function SkipMessage({ group, topic, partition, offset }: { group: string; topic: string; partition: number; offset?: number }) {
+  const [kept, setKept] = useState("");
+  const { all, ofGroup, titleOf } = useQueueNames();
+  const queue = ofGroup(group);
+  const topics = useOnce(["dead letters"], (signal) => api.GET("/api/dead-letters", { signal })).data?.data ?? [];
+  const near = all.filter((one) => one.vhost === queue?.vhost && one.topic === one.group).map((one) => one.topic);
+  const keepers = [...new Set([...topics, ...near])].filter((one) => one !== topic);
+  const query = { name: group, topic, partition, deadLetters: kept || undefined };
+  return (
+    <Planned
+      verb="Skip"
+      confirm={queue?.name ?? group}
+      inputs={[query, offset]}
+      plan={(signal) => api.GET("/api/group/skip", { params: { query: { ...query, offset } }, signal })}
+      apply={({ record }) => api.POST("/api/group/skip", { params: { query: { ...query, offset: record!.offset } } })}
+      show={({ record }) => (
+        <>
+          <p>The message at offset {record!.offset}:</p>
+          <pre>
+            <Excerpt base64={record!.value} />
+          </pre>
+        </>
+      )}
+    >
+      <Select
+        label="Keep it as a dead letter"
+        options={{ "": "No", ...Object.fromEntries(keepers.map((one) => [one, `In ${titleOf(one)}`])) }}
+        value={kept}
+        onChange={(event) => setKept(event.target.value)}
+      />
+    </Planned>
+  );
+}
+
+function MoveMessages(source: Named) {
+  const [chosen, setChosen] = useState("");
+  const all = useOnce(["targets"], (signal) => api.GET("/api/queues", { signal })).data?.data;
+  const targets = (all ?? []).filter((one) => one.group && queuePath(one) !== queuePath(source));
+  const target = targets.find((one) => queuePath(one) === chosen) ?? targets[0];
+  if (!target) return <p aria-busy={!all}>{all ? "There is no other durable queue. Create one first." : "Loading…"}</p>;
+  const params = { query: { ...source, target: target.name, targetVhost: target.vhost } };
+  const titleOf = ({ name, vhost }: Named) => visible(vhost === source.vhost ? name : `${name} (${vhost || "share group"})`);
+  return (
+    <Planned
+      verb="Move"
+      confirm={source.name}
+      inputs={[params]}
+      plan={(signal) => api.GET("/api/queue/emptying", { params, signal })}
+      apply={() => api.POST("/api/queue/emptying", { params })}
+    >
+      <Select
+        label="To the queue"
+        options={Object.fromEntries(targets.map((one) => [queuePath(one), titleOf(one)]))}
+        value={queuePath(target)}
+        onChange={(event) => setChosen(event.target.value)}
+      />
+    </Planned>
+  );
+}
+
+export function RedriveQueue(queue: Named) {
+  const [origin, setOrigin] = useState("");
+  const { all } = useQueueNames();
+  const topic = all.find((one) => one.name === origin && one.vhost === queue.vhost)?.topic ?? origin;
+  const params = { query: { ...queue, origin: topic || undefined } };
+  return (
+    <Planned
+      verb="Send back"
+      inputs={[params]}
+      plan={(signal) => api.GET("/api/queue/redrive", { params, signal })}
+      apply={() => api.POST("/api/queue/redrive", { params })}
+      show={({ deadLetters }) => (
+        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns.slice(0, 3)} empty="Nothing is left to send back." />
+      )}
+    >
+      <Field
+        label="Only from"
+        value={origin}
+        onChange={(event) => setOrigin(event.target.value)}
+        hint="The queue or topic in which they died. With ACLs you must name it."
+      />
+    </Planned>
+  );
+}
+
+export function CloseConnection({ name }: { name: string }) {
+  const params = { query: { name } };
+  return (
+    <Opener label="Close" title={`Close the connection from ${name.split(" ")[0]}`} kind="danger">
+      <Planned
+        verb="Close connection"
+        inputs={[name]}
+        plan={(signal) => api.GET("/api/connections/closing", { params, signal })}
+        apply={() => api.DELETE("/api/connections", { params })}
+      />
+    </Opener>
+  );
+}

@@ -1,0 +1,86 @@
+import { Link } from "wouter";
+import { queuePath } from "../address";
+import { type Schemas, api, useLive } from "../api";
+import { visible } from "../bytes";
+import { asCount, asRate, asTime, asWords } from "../format";
+import { CloseConnection, CreateQueue } from "./QueueActions";
+import { type Column, Table } from "../parts/Table";
+import { Opener } from "../parts/dialogs";
+import { Filter, useMatcher } from "../parts/inputs";
+import { Badge, Card, Live, Page, type Tone } from "../parts/layout";
+
+type Queue = Schemas["QueueRow"];
+
+export const toneOf = ({ isProblem, condition }: { isProblem: boolean; condition: string }): Tone =>
+  condition === "Held" || condition === "DeadLetters" ? "warn" : isProblem ? "bad" : condition === "Healthy" ? "good" : "plain";
+
+export const figures: Column<Queue>[] = [
+  ["Ready", (queue) => asCount(queue.figures.ready), "number"],
+  ["Unacked", (queue) => asCount(queue.figures.unacknowledged), "number"],
+  ["Consumers", (queue) => asCount(queue.figures.consumers), "number"],
+  ["In/s", (queue) => asRate(queue.figures.publishRate), "number"],
+  ["Out/s", (queue) => asRate(queue.figures.deliverRate), "number"],
+  ["Acked/s", (queue) => asRate(queue.figures.ackRate), "number"],
+];
+
+const sourcesOf = ({ vhost, topics, bindings }: Queue) => (vhost ? [...new Set(bindings.map((binding) => binding.source))] : topics);
+
+export function Queues() {
+  const matches = useMatcher();
+  const connections = useLive(["connections"], () => api.GET("/api/connections"));
+  const actions = (
+    <>
+      <Filter label="Search names" />
+      <Opener label="Create queue" kind="primary">
+        <CreateQueue />
+      </Opener>
+    </>
+  );
+  return (
+    <Page title="Queues" actions={actions}>
+      <div className="card">
+        <Live query={useLive(["queues"], () => api.GET("/api/queues"))}>
+          {(queues) => (
+            <Table
+              label="Queues"
+              empty="No queues. A queue appears when a client of RabbitMQ declares it, or a share consumer joins it."
+              keyOf={queuePath}
+              rows={queues.filter((queue) => matches(queue.name)).toSorted((a, b) => Number(b.isProblem) - Number(a.isProblem))}
+              columns={[
+                ["Name", (queue) => <Link href={queuePath(queue)}>{visible(queue.name)}</Link>, "prose"],
+                ["Verdict", (queue) => <Badge tone={toneOf(queue)}>{asWords(queue.condition)}</Badge>],
+                ...figures,
+                ["Virtual host", (queue) => visible(queue.vhost) || <span className="muted">share group</span>],
+                ["Bound to", (queue) => visible(sourcesOf(queue).join(", ")), "prose"],
+              ]}
+            />
+          )}
+        </Live>
+      </div>
+      {!!connections.data?.data?.length && (
+        <Card title="AMQP connections">
+          <Live query={connections}>
+            {(rows) => (
+              <Table
+                label="Connections"
+                empty="No such connections."
+                keyOf={(row) => row.name}
+                rows={rows.filter((row) => matches(`${row.client} ${row.user} ${row.name}`))}
+                columns={[
+                  ["Client", (row) => visible(row.client), "prose"],
+                  ["Address", (row) => row.name.split(" ")[0]],
+                  ["User", (row) => visible(row.user)],
+                  ["Virtual host", (row) => visible(row.vhost)],
+                  ["State", (row) => <Badge tone={row.state === "running" ? "plain" : "bad"}>{row.state}</Badge>],
+                  ["Channels", (row) => row.channels, "number"],
+                  ["Since", (row) => asTime(row.connectedMs)],
+                  ["Close", (row) => <CloseConnection name={row.name} />, "action"],
+                ]}
+              />
+            )}
+          </Live>
+        </Card>
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,111 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Diagnosis;
+using LogCluster.Admin.Queues;
+using LogCluster.Rules.Diagnosis;
+
+namespace LogCluster.Wording;
+
+/// <summary>Speaks of a queue by its own name, and of its messages and consumers instead of records and members.</summary>
+public static class QueueText
+{
+    private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
+    /// <summary>The verdict on a queue, or why there is none.</summary>
+    public static VerdictText VerdictOf(QueueInfo queue) =>
+        queue switch
+        {
+            { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
+            { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
+            { Group: null } => new($"{queue.Name} is temporary, so it has no log and no verdict.", null),
+            _ => new($"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}.", null),
+        };
+
+    /// <summary>The same in one word.</summary>
+    public static string ConditionOf(QueueInfo queue) =>
+        queue switch
+        {
+            { IsDeclared: true, Figures.Ready: null } => "Down",
+            { Diagnosed: { Verdict.Condition: Condition.Stopped or Condition.NoMembers } diagnosed } => HoldsDeadLetters(diagnosed)
+                ? "DeadLetters"
+                : "NoConsumers",
+            { Diagnosed.Verdict.Condition: var condition } => $"{condition}",
+            { Group: null } => "Temporary",
+            _ => $"{Condition.Unknown}",
+        };
+
+    public static bool IsProblem(QueueInfo queue) =>
+        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true };
+
+    /// <summary>The words that name a queue in a command.</summary>
+    public static string WordsFor(string name, string host) =>
+        SafeText.Quote(name) + (host is "" or ManagementClient.DefaultHost ? "" : $" --vhost {SafeText.Quote(host)}");
+
+    /// <summary>
+    /// What the head of an AMQP message adds to the headers of its record: exchange and properties, named <c>amqp.</c>, and the headers
+    /// that are no text. Empty for other records.
+    /// </summary>
+    public static List<(string Name, string Text)> PropertiesOf(IReadOnlyCollection<KeyValuePair<string, byte[]?>> headers)
+    {
+        if (MessageHead.Find(headers) is not { } head)
+            return [];
+        var known = headers.Select(header => header.Key).ToHashSet(StringComparer.Ordinal);
+        var properties = head.Where(entry => entry.Key is not ("headers" or "routing_key") && TextOf(entry.Value) is not "");
+        var typed = head["headers"]?.AsObject().Where(entry => !known.Contains(entry.Key)) ?? [];
+        return
+        [
+            .. properties.Select(entry => ($"amqp.{entry.Key}", TextOf(entry.Value))),
+            .. typed.Select(entry => (entry.Key, TextOf(entry.Value))),
+        ];
+    }
+
+    internal static string TitleOf(AmqpQueueStorage queue) =>
+        queue.Vhost == ManagementClient.DefaultHost ? queue.Name : $"{queue.Name} of {queue.Vhost}";
+
+    internal static string TitleOf(DiagnosedGroup group) => group.Declared is { } queue ? TitleOf(queue) : group.Description.Group;
+
+    /// <summary>Null where the sentence for any group fits a queue, too.</summary>
+    internal static VerdictText? Find(DiagnosedGroup diagnosed)
+    {
+        var (verdict, declared) = (diagnosed.Verdict, diagnosed.Declared);
+        var words = WordsFor(declared?.Name ?? diagnosed.Description.Group, declared?.Vhost ?? "");
+        var count = PartitionLag.TotalOf(diagnosed.Lags);
+        var open = Plural.Of(count, "message");
+        var stillMs = verdict.Partitions.Where(one => one.Condition == verdict.Condition).Min(one => one.StillSinceMs);
+        var stuck = $"is stuck with {open}, and has finished none for {Units.Duration((verdict.Sample.AtMs - stillMs ?? 0) / 1000.0)}";
+        (string? rest, string? next) = (verdict.Condition, diagnosed.Figures) switch
+        {
+            (Condition.Stopped or Condition.NoMembers, _) when HoldsDeadLetters(diagnosed) => (
+                $"holds {Plural.Of(count, "dead letter")}",
+                $"redrive {words}"
+            ),
+            (Condition.Stopped, _) => ($"has no consumers, and {open}", null),
+            (Condition.NoMembers, _) => ($"has no consumers, but messages have arrived lately, and it has {open}", $"peek {words}"),
+            (Condition.Held, _) => ($"is held, with {open}", $"release {words}"),
+            (Condition.Stuck, { RedeliverRate: > 0 and var rate }) => (
+                $"{stuck}: its consumers requeue in a loop, {rate:0.#} times a second",
+                $"skip {words}"
+            ),
+            (Condition.Stuck, { Unacknowledged: > 0 and var held }) => (
+                $"{stuck}: a consumer hangs, and neither acknowledges nor requeues {Plural.Of(held, "message")}",
+                $"consumers {words}"
+            ),
+            (Condition.Stuck, _) => ($"{stuck}, although it has consumers", $"consumers {words}"),
+            (Condition.TooSlow, _) => (
+                $"is too slow, and could use more consumers: it finishes {verdict.Partitions.Sum(one => one.ReadPerSecond):0.#} messages "
+                    + $"a second while {verdict.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and has {open}",
+                $"describe {words} --watch"
+            ),
+            _ => (null, null),
+        };
+        return rest is null ? null : new($"{TitleOf(diagnosed)} {rest}.", next is null ? null : $"logctl queues {next}");
+    }
+
+    private static bool HoldsDeadLetters(DiagnosedGroup group) =>
+        group.Declared is { HoldsDeadLetters: true } && PartitionLag.TotalOf(group.Lags) > 0;
+
+    private static string TextOf(JsonNode? value) =>
+        value?.GetValueKind() == JsonValueKind.String ? (string)value! : value?.ToJsonString(Readable) ?? "null";
+}
