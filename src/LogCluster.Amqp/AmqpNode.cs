@@ -1,16 +1,60 @@
 using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Management;
+using LogCluster.Core.Security;
 using LogCluster.Networking;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Settings;
 using LogCluster.QueueService;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp;
 
 /// <summary>RabbitMQ's two protocols on a broker: AMQP 0-9-1, and the management API. Both only call the service. Thread-safe.</summary>
 public sealed class AmqpNode(QueueNode service)
 {
+    private const int RetryPauseMs = 500;
+
     public ISessionProtocol Protocol { get; } = new AmqpProtocol(service.Context, service.OpenGatewayAsync);
 
     /// <summary>Serves a call of the management API, with the rights of its caller.</summary>
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
         await ManagementApi.ServeAsync(await service.OpenGatewayAsync(), request);
+
+    /// <summary>Waits for other nodes as long as it takes. Throws a <see cref="BrokerConfigurationException"/> with one sentence.</summary>
+    public async Task InstallAsync(Installation installation, CancellationToken stop)
+    {
+        while (true)
+        {
+            try
+            {
+                await installation.RunAsync(await RequireGatewayAsync()).WaitAsync(stop);
+                return;
+            }
+            catch (Exception e) when (e.IsControllerFault() && !service.Context.IsStopped)
+            {
+                await service.Context.PauseAsync(RetryPauseMs).WaitAsync(stop);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Lets a user of whom only RabbitMQ's hash is known log in with SCRAM from now on, if this is its password. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    public async Task CompletePasswordAsync(Caller caller, string password)
+    {
+        try
+        {
+            var call = new ApiCall(await RequireGatewayAsync(), new(caller, "PUT", "users"));
+            await call.Users.CompletePasswordAsync(caller.Principal.Name, password);
+        }
+        catch (Exception e) when (e is AmqpException || e.IsControllerFault())
+        {
+            throw new IOException(e.Message, e);
+        }
+    }
+
+    private async Task<Gateway> RequireGatewayAsync() =>
+        await service.OpenGatewayAsync() ?? throw new IOException("The node cannot serve AMQP now.");
 }

@@ -76,6 +76,9 @@ public sealed class BrokerNode(
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
+    /// <summary>The definitions and the default user that a broker makes during its start; null for none.</summary>
+    public Installation? Installation { get; init; }
+
     /// <summary>Lets the simulator observe this node, and plant defects in it.</summary>
     internal NodeProbe Probe { get; init; } = new();
 
@@ -194,6 +197,9 @@ public sealed class BrokerNode(
     public Task<ManagementResponse> ManageAmqpAsync(ManagementRequest request) =>
         _replicas!.Amqp.ManageAsync(request with { Listeners = AmqpAddresses });
 
+    /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
+    public Task CompletePasswordAsync(Caller caller, string password) => _replicas!.Amqp.CompletePasswordAsync(caller, password);
+
     /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
 
@@ -290,7 +296,7 @@ public sealed class BrokerNode(
         if (settings.IsBroker)
         {
             _service = new BrokerService(runtime, identity, config, replicas, quorum, services, apis, _metrics);
-            await _service.StartAsync(settings, Limits, stop);
+            await _service.StartAsync(settings, Limits, Installation, stop);
         }
 
         _isStarted = true;

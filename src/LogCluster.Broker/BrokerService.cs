@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Management;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -92,7 +93,9 @@ internal sealed class BrokerService : IDisposable
                 : $"it waits until controller {_quorum.Raft.Leader} has registered this broker"
             : !_services.Metadata.Registered.IsCompleted
                 ? "it waits for the metadata log"
-                : "it waits until the controller has unfenced this broker";
+                : IsFenced
+                    ? "it waits until the controller has unfenced this broker"
+                    : "it prepares its listeners";
 
     /// <summary>The listeners with the addresses in force; none before this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
@@ -106,7 +109,8 @@ internal sealed class BrokerService : IDisposable
     /// <summary>
     /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
     /// </summary>
-    public async Task StartAsync(NodeSettings settings, ProcessLimits limits, CancellationToken stop)
+    /// <param name="installation">Comes before the listeners for AMQP, so their first client finds it.</param>
+    public async Task StartAsync(NodeSettings settings, ProcessLimits limits, Installation? installation, CancellationToken stop)
     {
         await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
         _replicas.SetStraysAside();
@@ -133,6 +137,8 @@ internal sealed class BrokerService : IDisposable
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
+        if (installation is not null)
+            await _replicas.Amqp.InstallAsync(installation, stop);
         AmqpAddresses = [.. settings.AmqpListeners.Select(listener => (listener.Name, ListenForAmqp(listener)))];
     }
 

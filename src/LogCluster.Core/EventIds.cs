@@ -34,6 +34,8 @@ public static class EventIds
     public const int ManagementStarted = 1027;
     public const int ManagementFailed = 1028;
     public const int ForeignSettings = 1030;
+    public const int RabbitSettingsUnserved = 1031;
+    public const int RabbitLoginsRequired = 1032;
     public const int LimitReached = 1035;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.

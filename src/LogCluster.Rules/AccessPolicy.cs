@@ -51,9 +51,12 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
-    /// <summary>A name for each set of names that these rules treat alike.</summary>
+    /// <summary>A name for each set of names that these rules treat alike. A permission of AMQP is no right on a topic.</summary>
     private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
-        (rules ?? []).Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name).Prepend(Unnamed);
+        (rules ?? [])
+            .Where(rule => !AmqpAclNames.Includes(rule))
+            .Select(rule => rule.Pattern == PatternType.Prefixed ? rule.Name + Unnamed : rule.Name)
+            .Prepend(Unnamed);
 }
 
 /// <summary>Whether an operation is allowed, and why.</summary>

@@ -18,6 +18,18 @@ public sealed class AclSet
 
     public AclSet(IEnumerable<Acl> acls)
     {
+        Add(acls);
+        if (Of(ResourceType.Topic).Where(AmqpAclNames.Includes).ToList() is not [_, ..] ofAmqp)
+            return;
+        Amqp = new([]);
+        Amqp.Add(ofAmqp);
+    }
+
+    /// <summary>Only the rules with <see cref="AmqpAclNames"/>; null without any.</summary>
+    public AclSet? Amqp { get; }
+
+    private void Add(IEnumerable<Acl> acls)
+    {
         foreach (var acl in acls)
         {
             (CollectionsMarshal.GetValueRefOrAddDefault(_byType, acl.Type, out _) ??= new()).Add(acl);

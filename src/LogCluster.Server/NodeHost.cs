@@ -2,6 +2,7 @@ using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Settings;
+using LogCluster.Server.Configuration;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
 using LogCluster.Server.Logging;
@@ -32,6 +33,8 @@ internal static class NodeHost
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
             ManagementPort.AddressOf(config);
+            var rabbit = config.AmqpListeners is [] ? null : RabbitImage.Find(Environment.GetEnvironmentVariables(), hasAmqp: true);
+            rabbit?.LogUnserved(config, log.Loggers);
             await using var http = HttpSide.Create(config, log);
             var node = new BrokerNode(
                 config,
@@ -45,11 +48,19 @@ internal static class NodeHost
             {
                 Version = ServerVersion.Text,
                 Limits = SystemLimits.Claim(),
+                Installation = rabbit?.InstallationFor(config),
             };
-            using var readiness = Container.ServeReadiness(() => node.ReasonsNotReady, log.Loggers);
+            var managed = new TaskCompletionSource();
+            using var readiness = Container.ServeReadiness(
+                () =>
+                    node.ReasonsNotReady is var reasons && (reasons.Count > 0 || managed.Task.IsCompleted)
+                        ? reasons
+                        : ["The node is starting."],
+                log.Loggers
+            );
             if (http is not null)
                 await http.StartAsync(node);
-            return await RunAsync(node, config, signals, config.LogFormat == "json", advice);
+            return await RunAsync(node, config, signals, config.LogFormat == "json", advice, managed);
         }
         catch (Exception e) when (e is IOException or InvalidDataException or BrokerConfigurationException)
         {
@@ -64,7 +75,15 @@ internal static class NodeHost
     }
 
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
-    private static async Task<int> RunAsync(BrokerNode node, NodeConfig config, StopSignals signals, bool isQuiet, string? advice)
+    /// <param name="managed">Completes when the management API listens, so a container is not healthy before.</param>
+    private static async Task<int> RunAsync(
+        BrokerNode node,
+        NodeConfig config,
+        StopSignals signals,
+        bool isQuiet,
+        string? advice,
+        TaskCompletionSource managed
+    )
     {
         using var interruption = new CancellationTokenSource();
         // On another thread, because the recovery of logs blocks.
@@ -88,6 +107,7 @@ internal static class NodeHost
 
         await ended;
         var management = await ManagementPort.StartAsync(node, config);
+        managed.SetResult();
         var addresses = string.Join(", ", node.Addresses.Select(listener => $"{listener.Name}://{listener.Address}"));
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (advice is not null)

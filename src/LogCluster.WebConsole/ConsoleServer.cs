@@ -12,10 +12,25 @@ public sealed class ConsoleServer : IAsyncDisposable
     private readonly HttpServer _server;
     private readonly SessionTable _sessions;
 
-    public ConsoleServer(HttpEndpoint endpoint, IConsoleAccess access, ConsoleSettings settings)
+    /// <param name="mapOtherApi">
+    /// Maps an API that shares the port. It gets each call below /api that the pages have not marked as theirs.
+    /// </param>
+    public ConsoleServer(
+        HttpEndpoint endpoint,
+        IConsoleAccess access,
+        ConsoleSettings settings,
+        Action<IApplicationBuilder>? mapOtherApi = null
+    )
     {
         _server = new(endpoint, Limits, ApiJson.Default);
         _sessions = new(access, TimeProvider.System);
+        if (mapOtherApi is not null)
+            _server.App.MapWhen(
+                context =>
+                    context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal)
+                    && context.Request.Headers.XRequestedWith != "console",
+                mapOtherApi
+            );
         _server.App.Use(new RequestGuard(_sessions, settings).ServeAsync);
         ConsoleApi.Map(_server.App, _sessions, settings);
     }

@@ -25,7 +25,7 @@ internal sealed class RequestGuard(SessionTable sessions, ConsoleSettings settin
         headers["Referrer-Policy"] = headers["Cross-Origin-Resource-Policy"] = "same-origin";
         try
         {
-            if (_hosts.RefusalOf(context.Request) is { } refusal)
+            if (!settings.ServesAnyHost && _hosts.RefusalOf(context.Request) is { } refusal)
                 throw new RefusedException(StatusCodes.Status421MisdirectedRequest, refusal);
             if (!context.Request.Path.StartsWithSegments("/api", StringComparison.Ordinal))
             {

@@ -42,6 +42,12 @@ foreach (var seed in failed)
 Report.Print([.. results.Values]);
 var apiAgrees =
     rabbit is null || nodes is null || await ApiComparison.RunAsync(new(rabbit.Port, apiPort), new(nodes.AmqpPorts[0], nodes.ApiPorts[^1]));
+if (rabbit is not null && nodes is not null)
+{
+    await using var guarded = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=guest");
+    apiAgrees &= await ApiComparison.RunUsersAsync(new(rabbit.Port, apiPort), new(guarded.AmqpPorts[0], guarded.ApiPorts[0]));
+}
+
 return failed.Count == 0 && apiAgrees ? 0 : 1;
 
 int? Option(string name) => options[name].LastOrDefault()?[0];

@@ -22,6 +22,6 @@ public sealed partial class VersionTests
 
     private static string Read(string file) => File.ReadAllText(Path.Combine(Repository.Root, file));
 
-    [GeneratedRegex(@"logcluster[:-]([\d.]+-compat-)?(?<version>\d[\d.]+(-(?!image)[\w.]+)?)", RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(@"logcluster[:-]([\d.]+-(compat|rabbitmq)-)?(?<version>\d[\d.]+(-(?!image)[\w.]+)?)", RegexOptions.ExplicitCapture)]
     private static partial Regex Tag();
 }

@@ -20,7 +20,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     public const string ClusterName = "LogCluster";
 
     /// <summary>RabbitMQ's default user and password.</summary>
-    private const string Guest = "guest";
+    public const string Guest = "guest";
 
     private const int HeartbeatSeconds = 60;
     private const int KeptPropertyBytesMax = 2_048;

@@ -33,6 +33,18 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     public VirtualHostRights HostRights { get; } = new(gateway, request.Caller);
 
+    /// <summary>It has the tag as the call begins.</summary>
+    public bool IsAdministrator { get; } = new SessionRights(gateway.Node, request.Caller).HasTag(AmqpAccess.Administrator);
+
+    /// <summary>The node stands in for RabbitMQ's image, which lets guest in from anywhere.</summary>
+    public bool AdmitsGuest { get; init; }
+
+    public UserDirectory Users => field ??= new(this);
+
+    private bool Monitors => IsAdministrator || Rights.HasTag("monitoring");
+
+    private SessionRights Viewer => field ??= new(gateway.Node, request.Caller) { HasEveryPermission = Monitors };
+
     /// <summary>Empty before <see cref="ReadBodyAsync"/>.</summary>
     public JsonInput Body { get; private set; }
 
@@ -44,9 +56,17 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
 
-    public bool Sees(Destination entry) => Rights.Allows(AclOperation.Describe, entry.Guarded);
+    public bool Sees(Destination entry) => Viewer.Allows(AclOperation.Describe, entry.Protection);
 
-    public void RequireOnCluster(string subject, AclOperation operation) => Rights.Require(subject, operation, Resource.Cluster);
+    /// <summary>Within this API, and only here, a tag stands for rights on the cluster.</summary>
+    public bool AllowsOnCluster(AclOperation operation) =>
+        (operation == AclOperation.Describe ? Monitors : IsAdministrator) || Rights.Allows(operation, Resource.Cluster);
+
+    public void RequireOnCluster(string subject, AclOperation operation)
+    {
+        if (!AllowsOnCluster(operation))
+            Rights.RequireOnCluster(subject, operation);
+    }
 
     public bool HasHost(string host) => Node.Config.AmqpVirtualHosts.Contains(host, StringComparer.Ordinal);
 
@@ -57,14 +77,20 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
     /// <summary>A tenant learns only the names of the virtual hosts in which it sees something.</summary>
     public List<string> Hosts(string? host) =>
         host is not null ? [Existing(host)]
-        : Rights.Allows(AclOperation.Describe, Resource.Cluster) ? [.. Node.Config.AmqpVirtualHosts.Order(StringComparer.Ordinal)]
-        : [.. Visible<Destination>(host: null).Select(entry => entry.VirtualHost).Distinct(StringComparer.Ordinal)];
+        : AllowsOnCluster(AclOperation.Describe) ? [.. Node.Config.AmqpVirtualHosts.Order(StringComparer.Ordinal)]
+        :
+        [
+            .. Visible<Destination>(host: null)
+                .Select(entry => entry.VirtualHost)
+                .Union(Scope(host).Where(HostRights.HasPermissionIn), StringComparer.Ordinal)
+                .Order(StringComparer.Ordinal),
+        ];
 
     public List<T> All<T>(string? host)
         where T : Destination => Sorted<T>(Scope(host), _ => true);
 
     public List<T> Visible<T>(string? host)
-        where T : Destination => Scope(host) is var hosts && HostRights.HasAny ? Sorted<T>(hosts, Sees) : [];
+        where T : Destination => Scope(host) is var hosts && (Monitors || HostRights.HasAny) ? Sorted<T>(hosts, Sees) : [];
 
     /// <summary>Null also if the caller may not see it.</summary>
     public Destination? Find(string host, string name, bool isQueue) =>
@@ -77,6 +103,25 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
     /// <summary>Calls the service as the caller; see <see cref="DirectSession.UseAsync"/>.</summary>
     public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(gateway, request.Caller, host, Handshake.UserOf(request.Caller), work);
+
+    /// <summary>The same for an import or the deletion of a virtual host, for which an administrator needs no permission.</summary>
+    public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
+        DirectSession.UseAsync(gateway, request.Caller, host, Handshake.UserOf(request.Caller), work, IsAdministrator);
+
+    /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a right in it.</summary>
+    public Task DeclareStandardAsync(string host) =>
+        DirectSession.UseAsync(gateway, request.Caller, host, user: "", _ => Task.CompletedTask, AllowsOnCluster(AclOperation.Describe));
+
+    /// <inheritdoc cref="DirectSession.Inspect"/>
+    public void Inspect(string host, bool asAdministrator, Action<ClientSession> check) =>
+        DirectSession.Inspect(gateway, request.Caller, host, asAdministrator && IsAdministrator, check);
+
+    /// <summary>Completes when every node has the metadata that this one has.</summary>
+    public Task SpreadMetadataAsync()
+    {
+        var offset = Node.Image.NextOffset;
+        return UntilAsync(() => Survey.AllHaveMetadataAsync(offset));
+    }
 
     /// <summary>For the changes that AMQP has no method for. The caller checks the rights.</summary>
     public Task ChangeAsync(IMessage change) =>

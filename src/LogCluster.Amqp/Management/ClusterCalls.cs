@@ -25,11 +25,13 @@ internal sealed class ClusterCalls(ApiCall call)
         new()
         {
             ["name"] = Handshake.UserOf(call.Request.Caller),
-            ["tags"] = new JsonArray(
-                call.Rights.Allows(AclOperation.Alter, Resource.Cluster) ? "administrator"
-                : call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? "monitoring"
-                : "management"
-            ),
+            ["tags"] = call.Users.TagsOf(call.Request.Caller.Principal.Name) is [_, ..] tags
+                ? tags.ToJson()
+                : new JsonArray(
+                    call.Rights.Allows(AclOperation.Alter, Resource.Cluster) ? "administrator"
+                    : call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? "monitoring"
+                    : "management"
+                ),
         };
 
     public JsonObject Versions =>
@@ -56,6 +58,7 @@ internal sealed class ClusterCalls(ApiCall call)
         row["disable_stats"] = false;
         row["default_queue_type"] = default(QueueArguments).Type;
         row["quorum_queue_behavior"] = node.Config.AmqpQuorumQueueBehavior;
+        row["user_management"] = call.Users.Obstacle ?? "on";
         row["message_stats"] = totals.Stats;
         row["queue_totals"] = totals.AddCounts([]);
         row["object_totals"] = new JsonObject

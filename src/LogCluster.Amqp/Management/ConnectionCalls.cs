@@ -37,7 +37,7 @@ internal sealed class ConnectionCalls(ApiCall call)
     public async Task<List<SurveyResult.ConnectionFacts>> VisibleAsync(string? host)
     {
         var existing = host is null ? null : call.Existing(host);
-        var seesAll = call.Rights.Allows(AclOperation.Describe, Resource.Cluster);
+        var seesAll = call.AllowsOnCluster(AclOperation.Describe);
         // The survey interrupts every connection of the cluster, and a caller without rights can open none.
         if (!seesAll && !call.HostRights.HasAny)
             return [];

@@ -47,7 +47,7 @@ internal sealed class ExchangeCalls(ApiCall call)
                 )
             );
             if (call.Topology.FindExchange(name, "amq.match") is null)
-                await call.AsClientAsync(name, _ => Task.CompletedTask);
+                await call.DeclareStandardAsync(name);
         }
 
         return [.. defaults.Concat(call.Visible<AmqpExchange>(host)).OrderBy(exchange => exchange.VirtualHost, StringComparer.Ordinal)];

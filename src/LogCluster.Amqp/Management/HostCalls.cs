@@ -15,13 +15,14 @@ internal sealed class HostCalls(ApiCall call)
 {
     private const string HostsKey = "amqp.virtual.hosts";
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
+    private const string NotesKey = "amqp.virtual.host.notes";
     private const string TypeField = "default_queue_type";
     private const sbyte Set = 0;
     private const sbyte Append = 2;
     private const sbyte Subtract = 3;
 
-    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve.</summary>
-    public static void Check(string host, JsonInput settings)
+    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve, and for a missing right.</summary>
+    public void Check(string host, JsonInput settings)
     {
         if (host.Length == 0 || host != host.Trim() || host.Contains(',', StringComparison.Ordinal))
             throw AmqpException.Precondition($"the name '{host}' of a vhost is empty, has a comma, or has spaces around it");
@@ -33,14 +34,12 @@ internal sealed class HostCalls(ApiCall call)
             throw AmqpException.Precondition("a vhost has no limits; use the quotas of a tenant instead");
         if (DefaultTypeIn(settings) is not (null or "classic" or "quorum"))
             throw AmqpException.Precondition($"{TypeField} must be classic or quorum");
+        if (Changes(host, settings))
+            call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
     }
 
     public JsonObject DefinitionOf(string host) =>
-        new()
-        {
-            ["name"] = host,
-            ["metadata"] = new JsonObject { [TypeField] = DefaultTypeOf(host) },
-        };
+        new() { ["name"] = host, ["metadata"] = NoteOf(host).AddTo(new() { [TypeField] = DefaultTypeOf(host) }) };
 
     public async Task<ManagementResponse> ReadAsync(string? host)
     {
@@ -51,28 +50,47 @@ internal sealed class HostCalls(ApiCall call)
 
         JsonObject RowOf(string name) =>
             new QueueTotals([.. byHost[name].SelectMany(queue => leaders[queue.Id])]).AddCounts(
-                new()
-                {
-                    ["name"] = name,
-                    ["tracing"] = false,
-                    [TypeField] = DefaultTypeOf(name),
-                }
+                NoteOf(name)
+                    .AddTo(
+                        new()
+                        {
+                            ["name"] = name,
+                            ["tracing"] = false,
+                            [TypeField] = DefaultTypeOf(name),
+                        }
+                    )
             );
     }
 
-    /// <summary>Adds a virtual host, or changes the type of its new queues.</summary>
+    /// <summary>Adds a virtual host, or changes its note or the type of its new queues.</summary>
     public async Task<ManagementResponse> PutAsync(string host, JsonInput settings)
     {
         var (isNew, type) = (!call.HasHost(host), DefaultTypeIn(settings) ?? DefaultTypeOf(host));
         Check(host, settings);
-        if (!isNew && type == DefaultTypeOf(host))
+        if (!Changes(host, settings))
             return ManagementResponse.Done;
-        call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
+        await SetNoteAsync(NoteOf(host).With(settings));
         // First the type, so that no queue is declared without it.
         await AlterAsync(QuorumHostsKey, host, adds: type == "quorum");
         await AlterAsync(HostsKey, host, adds: true);
-        call.Rights.Audit(isNew ? $"added vhost '{host}'" : $"set the default queue type of vhost '{host}' to {type}");
+        call.Rights.Audit(isNew ? $"added vhost '{host}'" : $"changed vhost '{host}', whose default queue type is {type}");
         return ManagementResponse.Stored(isNew);
+    }
+
+    /// <summary>
+    /// The same for a call of its own. As in RabbitMQ, a user of this API gets all permissions in a virtual host that it adds.
+    /// </summary>
+    public async Task<ManagementResponse> PutAndGrantAsync(string host)
+    {
+        var (isNew, user) = (!call.HasHost(host), call.Request.Caller.Principal.Name);
+        var response = await PutAsync(host, call.Body);
+        if (isNew && call.Users.HashOf(user) is not null && call.Users.MayChange(user))
+        {
+            await new PermissionCalls(call).GrantAllAsync(host, user);
+            await call.SpreadMetadataAsync();
+        }
+
+        return response;
     }
 
     /// <summary>
@@ -82,6 +100,8 @@ internal sealed class HostCalls(ApiCall call)
     {
         call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
         await EmptyAsync(call.Existing(host));
+        await new PermissionCalls(call).DeleteAllAsync(host);
+        await SetNoteAsync(new(host));
         await AlterAsync(QuorumHostsKey, host, adds: false);
         await AlterAsync(HostsKey, host, adds: false);
         call.Rights.Audit($"deleted vhost '{host}'");
@@ -102,13 +122,33 @@ internal sealed class HostCalls(ApiCall call)
     private static string? DefaultTypeIn(JsonInput settings) =>
         settings.Text(TypeField, settings.Inner("metadata").Text(TypeField, "")) is not ("" or "undefined") and var type ? type : null;
 
+    private bool Changes(string host, JsonInput settings) =>
+        NoteOf(host).With(settings) != NoteOf(host)
+        || !call.HasHost(host)
+        || (DefaultTypeIn(settings) is { } type && type != DefaultTypeOf(host));
+
+    private HostNote NoteOf(string host) =>
+        call.Node.Config.AmqpVirtualHostNotes.Select(HostNote.Parse).LastOrDefault(note => note.Host == host) ?? new(host);
+
+    private async Task SetNoteAsync(HostNote note)
+    {
+        if (note != new HostNote(note.Host))
+            await AlterAsync(NotesKey, note.Entry, adds: true);
+        foreach (
+            var entry in call.Node.Config.AmqpVirtualHostNotes.Where(entry =>
+                entry != note.Entry && HostNote.Parse(entry).Host == note.Host
+            )
+        )
+            await AlterAsync(NotesKey, entry, adds: false);
+    }
+
     private string DefaultTypeOf(string host) =>
         call.Node.Config.AmqpQuorumVirtualHosts.Contains(host, StringComparer.Ordinal) ? "quorum" : "classic";
 
     private List<Destination> EntriesOf(string host) => call.Topology.Destinations.FindAll(entry => entry.VirtualHost == host);
 
     /// <summary>Exclusive queues end with their connections, and no client may delete a standard exchange.</summary>
-    private Task EmptyAsync(string host) => call.AsClientAsync(host, async client =>
+    private Task EmptyAsync(string host) => call.AsAdministratorAsync(host, async client =>
         {
             foreach (
                 var entry in EntriesOf(host)
@@ -117,7 +157,7 @@ internal sealed class HostCalls(ApiCall call)
                 await client.DeleteAsync(entry);
         });
 
-    /// <summary>Adds a virtual host to the list of a setting, or removes it. Completes when every node knows it.</summary>
+    /// <summary>Adds a virtual host, or its note, to the list of a setting, or removes it. Completes when every node knows it.</summary>
     private async Task AlterAsync(string key, string host, bool adds)
     {
         if (IsDone())
@@ -146,9 +186,45 @@ internal sealed class HostCalls(ApiCall call)
         if (result.ErrorCode != ErrorCode.None)
             throw AmqpException.Precondition($"{key} cannot be changed: {result.ErrorMessage}");
         await call.UntilAsync(() => Task.FromResult(IsDone()));
-        var offset = call.Node.Image.NextOffset;
-        await call.UntilAsync(() => call.Survey.AllHaveMetadataAsync(offset));
+        await call.SpreadMetadataAsync();
 
         bool IsDone() => call.Node.Config.List(key).Contains(host, StringComparer.Ordinal) == adds;
+    }
+}
+
+/// <summary>The description and the tags of a virtual host, which have no effect.</summary>
+/// <param name="Tags">With commas between them.</param>
+internal sealed record HostNote(string Host, string Description = "", string Tags = "")
+{
+    private const int LengthMax = 1_000;
+
+    /// <summary>Its form in the list of the setting.</summary>
+    public string Entry => string.Join(':', new[] { Host, Description, Tags }.Select(Uri.EscapeDataString));
+
+    public static HostNote Parse(string entry) =>
+        Array.ConvertAll(entry.Split(':'), Uri.UnescapeDataString) is [var host, var description, var tags]
+            ? new(host, description, tags)
+            : new("");
+
+    /// <summary>An export has both among the metadata. One that the settings do not name stays.</summary>
+    public HostNote With(JsonInput settings)
+    {
+        var metadata = settings.Inner("metadata");
+        var withTags = settings.Find("tags") is null ? metadata : settings;
+        var note = new HostNote(
+            Host,
+            settings.Text("description", metadata.Text("description", Description)),
+            withTags.Find("tags") is null ? Tags : string.Join(',', withTags.Words("tags"))
+        );
+        return note.Description.Length + note.Tags.Length <= LengthMax
+            ? note
+            : throw AmqpException.Precondition($"the description and the tags of a vhost have at most {LengthMax} characters");
+    }
+
+    public JsonObject AddTo(JsonObject row)
+    {
+        row["description"] = Description;
+        row["tags"] = Tags.Split(',', StringSplitOptions.RemoveEmptyEntries).ToJson();
+        return row;
     }
 }

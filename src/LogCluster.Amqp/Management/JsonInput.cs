@@ -83,6 +83,20 @@ internal readonly struct JsonInput(JsonElement element)
             _ => throw Wrong(name, "a list"),
         };
 
+    public List<string> Names(string name) =>
+        Find(name) is { ValueKind: JsonValueKind.Array } list
+            ? [.. list.EnumerateArray().Select(item => Short($"{item}"))]
+            : throw Wrong(name, "a list");
+
+    /// <summary>Tags, in a list or in one string with commas.</summary>
+    public List<string> Words(string name) =>
+        [
+            .. (Find(name) is { ValueKind: JsonValueKind.Array } ? string.Join(',', Names(name)) : Text(name, ""))
+                .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+                .Select(Short)
+                .Distinct(StringComparer.Ordinal),
+        ];
+
     private FieldTable ToTable() => element.ValueKind == JsonValueKind.Object ? FieldJson.Read(element) : default;
 
     /// <summary>RabbitMQ writes some empty objects as empty lists.</summary>

@@ -50,6 +50,8 @@ internal static class Listing
 
     public static JsonArray ToJson(this IEnumerable<JsonNode?> rows) => new([.. rows]);
 
+    public static JsonArray ToJson(this IEnumerable<string> texts) => texts.Select(text => (JsonNode?)text).ToJson();
+
     public static void WriteRows(this Utf8JsonWriter json, IEnumerable<JsonObject> rows)
     {
         json.WriteStartArray();

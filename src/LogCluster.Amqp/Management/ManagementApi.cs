@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Connections;
+using LogCluster.Core.Security;
 using LogCluster.Node.Controllers;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
@@ -20,9 +21,8 @@ internal static class ManagementApi
                 return new QueueCalls(call).ListNamed(queue);
             if (request.Method == "GET" && call.Path is ["queue-names"])
                 return new QueueCalls(call).ListStorage();
+            new UserCalls(call).RequireTag();
             await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
-            if (call.Path is (["users" or "permissions", ..] and not [.., "topic-permissions"]) or ["vhosts", _, "permissions"])
-                throw AmqpException.Precondition("users and rights are those of LogCluster: use logctl users and logctl acls");
             if (request.Method is "PUT" or "POST" && AdmitsBody(call))
                 await call.ReadBodyAsync();
             return await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
@@ -45,8 +45,13 @@ internal static class ManagementApi
     {
         switch (call.Path)
         {
-            case ["policies", ..]:
-                new PolicyCalls(call).RequireChange();
+            case ["policies", var host, ..]:
+                new PolicyCalls(call).RequireChange(host);
+                return true;
+            case ["users" or "permissions", ..]:
+                call.RequireOnCluster("users", AclOperation.Alter);
+                return true;
+            case ["vhosts" or "definitions" or "all-configuration" or "definitions-check", ..] when call.IsAdministrator:
                 return true;
             case ["vhosts" or "exchanges" or "queues" or "bindings" or "definitions", var host, ..]:
                 call.HostRights.Require(host);
@@ -72,6 +77,15 @@ internal static class ManagementApi
             ["global-parameters"] => call.Many([new ClusterCalls(call).Id], row => row),
             ["global-parameters", ClusterCalls.IdParameter] => call.One(new ClusterCalls(call).Id),
             ["whoami"] => call.One(new ClusterCalls(call).User),
+            ["users"] => call.Many(new UserCalls(call).Visible(), new UserCalls(call).RowOf),
+            ["users", "without-permissions"] => call.Many(
+                new UserCalls(call).Visible().Where(user => new PermissionCalls(call).Visible(host: null, user) is []),
+                new UserCalls(call).RowOf
+            ),
+            ["users", var user] => new UserCalls(call).Read(user),
+            ["users", var user, "permissions"] => new PermissionCalls(call).List(host: null, user),
+            ["permissions"] or ["vhosts", _, "permissions"] => new PermissionCalls(call).List(host, user: null),
+            ["permissions", _, var user] => call.One(new PermissionCalls(call).Visible(host, user).FirstOrDefault()),
             ["nodes"] => await new NodeCalls(call).ListAsync(),
             ["nodes", var name] => await new NodeCalls(call).ReadAsync(name),
             ["nodes", var name, "memory"] => await new NodeCalls(call).ReadMemoryAsync(name),
@@ -116,8 +130,9 @@ internal static class ManagementApi
     private static async Task<ManagementResponse> ChangeAsync(ApiCall call) =>
         (call.Request.Method, call.Path) switch
         {
-            ("PUT", ["vhosts", var host]) => await new HostCalls(call).PutAsync(host, call.Body),
+            ("PUT", ["vhosts", var host]) => await new HostCalls(call).PutAndGrantAsync(host),
             ("DELETE", ["vhosts", var host]) => await new HostCalls(call).DeleteAsync(host),
+            (_, ["users" or "permissions", ..]) => await ChangeUsersAsync(call),
             ("PUT", ["exchanges", var host, var name]) => await DeclareAsync(call, host, Unaliased(name), isQueue: false),
             ("PUT", ["queues", var host, var name]) => await DeclareAsync(call, host, name, isQueue: true),
             ("DELETE", [var kind and ("queues" or "exchanges"), var host, var name]) => await ChangeAsync(
@@ -145,6 +160,24 @@ internal static class ManagementApi
             ("POST", ["definitions-check"]) => new DefinitionCalls(call, host: null).Check(),
             _ => MissingFeatures.Change(call),
         };
+
+    /// <summary>Completes when the change is in force on every node.</summary>
+    private static async Task<ManagementResponse> ChangeUsersAsync(ApiCall call)
+    {
+        call.RequireOnCluster("users", AclOperation.Alter);
+        var response = (call.Request.Method, call.Path) switch
+        {
+            ("PUT", ["users", var user]) => await new UserCalls(call).PutAsync(user, call.Body),
+            ("DELETE", ["users", var user]) when !call.Users.Exists(user) => ManagementResponse.Missing,
+            ("DELETE", ["users", var user]) => await new UserCalls(call).DeleteAsync([user]),
+            ("POST", ["users", "bulk-delete"]) => await new UserCalls(call).DeleteAsync(call.Body.Names("users")),
+            ("PUT", ["permissions", var host, var user]) => await new PermissionCalls(call).PutAsync(host, user, call.Body),
+            ("DELETE", ["permissions", var host, var user]) => await new PermissionCalls(call).DeleteAsync(host, user),
+            _ => MissingFeatures.Change(call),
+        };
+        await call.SpreadMetadataAsync();
+        return response;
+    }
 
     private static async Task<ManagementResponse> DeclareAsync(ApiCall call, string host, string name, bool isQueue)
     {

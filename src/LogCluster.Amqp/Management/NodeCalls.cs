@@ -55,5 +55,5 @@ internal sealed class NodeCalls(ApiCall call)
     private BrokerImage? Find(string name) => call.Node.Image.Brokers.Values.FirstOrDefault(broker => ApiCall.NameOf(broker.Id) == name);
 
     private async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
-        call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? await call.Survey.ResidentBytesAsync() : [];
+        call.AllowsOnCluster(AclOperation.Describe) ? await call.Survey.ResidentBytesAsync() : [];
 }

@@ -6,7 +6,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Policies. They reach the queues of all users, so they count as settings of the cluster.</summary>
+/// <summary>Policies. They reach the queues of all users, so they count as settings of the cluster, except for a policymaker.</summary>
 internal sealed class PolicyCalls(ApiCall call)
 {
     public static JsonObject RowOf(PolicyRecord policy) =>
@@ -22,17 +22,26 @@ internal sealed class PolicyCalls(ApiCall call)
 
     public List<PolicyRecord> Visible(string? host)
     {
-        call.RequireOnCluster("policies", AclOperation.DescribeConfigs);
-        return All(host);
+        if (!IsPolicymakerIn(host))
+            call.RequireOnCluster("policies", AclOperation.DescribeConfigs);
+        return call.AllowsOnCluster(AclOperation.DescribeConfigs)
+            ? All(host)
+            : All(host).FindAll(policy => IsPolicymakerIn(policy.VirtualHost));
     }
 
     public ManagementResponse Read(string host, string name) =>
         call.One(Visible(host).Where(policy => policy.Name == name).Select(RowOf).FirstOrDefault());
 
-    public void RequireChange() => call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+    public void RequireChange(string host)
+    {
+        if (!IsPolicymakerIn(host))
+            call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+    }
 
     public PolicyRecord Checked(string host, string name, JsonInput json)
     {
+        // First, because the check of a policy compiles its pattern.
+        RequireChange(host);
         var policy = new PolicyRecord
         {
             VirtualHost = host,
@@ -70,9 +79,13 @@ internal sealed class PolicyCalls(ApiCall call)
         return ManagementResponse.Done;
     }
 
+    /// <param name="host">Null for any.</param>
+    private bool IsPolicymakerIn(string? host) =>
+        call.Rights.HasTag("policymaker") && (host is null || call.HostRights.HasPermissionIn(host));
+
     private PolicyRecord? FindForChange(string host, string name)
     {
-        RequireChange();
+        RequireChange(host);
         return All(host).Find(policy => policy.Name == name);
     }
 

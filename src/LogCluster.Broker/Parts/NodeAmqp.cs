@@ -55,9 +55,19 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
     public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);
 
+    /// <inheritdoc cref="AmqpNode.InstallAsync"/>
+    public Task InstallAsync(Installation installation, CancellationToken stop) => new AmqpNode(Require()).InstallAsync(installation, stop);
+
+    /// <inheritdoc cref="AmqpNode.CompletePasswordAsync"/>
+    public Task CompletePasswordAsync(Caller caller, string password) =>
+        node.Replication.Image.Credentials.Users.GetValueOrDefault(caller.Principal.Name)?.Values.Any(one => one.RabbitHash is [_, ..])
+        == true
+            ? new AmqpNode(Require()).CompletePasswordAsync(caller, password)
+            : Task.CompletedTask;
+
     /// <summary>
-    /// The same for a client of Kafka's protocol, which may change only queues, exchanges, bindings and connections. It starts no AMQP on a
-    /// node without it, and only a declaration creates the topology.
+    /// Serves a call of that API for a client of Kafka's protocol, which may change only queues, exchanges, bindings and connections. It
+    /// starts no AMQP on a node without it, and only a declaration creates the topology.
     /// </summary>
     public async Task<(int Status, ReadOnlyMemory<byte> Json)> ManageForToolAsync(
         Caller caller,

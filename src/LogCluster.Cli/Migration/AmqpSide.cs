@@ -19,6 +19,8 @@ internal sealed class AmqpSide : IDisposable
     /// <summary>From 5672 to 15672, and with TLS from 5671 to 15671.</summary>
     private const int ApiPortOffset = 10_000;
 
+    private const string ConnectionName = "logctl migrate";
+
     /// <summary>An import creates its queues before it responds.</summary>
     private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(30);
 
@@ -78,19 +80,41 @@ internal sealed class AmqpSide : IDisposable
         _amqp.VirtualHost = virtualHost;
         try
         {
-            return await _amqp.CreateConnectionAsync("logctl migrate", cancellation);
+            return await _amqp.CreateConnectionAsync(ConnectionName, cancellation);
         }
         catch (BrokerUnreachableException e)
         {
-            throw Failure(
-                $"Cannot open vhost {virtualHost} at {_amqp.Endpoint}",
-                e,
-                e.InnerException is AuthenticationFailureException or OperationInterruptedException
-                    ? _loginAdvice
-                    : "Check that this is the port for AMQP, and that no firewall blocks it."
-            );
+            throw Unreachable(e);
         }
     }
+
+    /// <summary>Tries the port, TLS and the login for AMQP.</summary>
+    /// <param name="virtualHost">One that must open; null for none.</param>
+    public async Task ProbeAsync(string? virtualHost, CancellationToken cancellation)
+    {
+        _amqp.VirtualHost = virtualHost ?? "/";
+        try
+        {
+            await (await _amqp.CreateConnectionAsync(ConnectionName, cancellation)).DisposeAsync();
+        }
+        catch (BrokerUnreachableException e)
+        {
+            if (
+                virtualHost is not null
+                || e.InnerException is not OperationInterruptedException { ShutdownReason.ReplyCode: Constants.NotAllowed }
+            )
+                throw Unreachable(e);
+        }
+    }
+
+    private AdminException Unreachable(BrokerUnreachableException e) =>
+        Failure(
+            $"Cannot open vhost {_amqp.VirtualHost} at {_amqp.Endpoint}",
+            e,
+            e.InnerException is AuthenticationFailureException or OperationInterruptedException
+                ? _loginAdvice
+                : "Check that this is the port for AMQP, and that no firewall blocks it."
+        );
 
     public async Task<JsonNode> GetAsync(string path, CancellationToken cancellation) =>
         await CallAsync(HttpMethod.Get, path, body: null, isOptional: false, cancellation)

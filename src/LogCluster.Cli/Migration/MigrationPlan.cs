@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using LogCluster.Admin.Connections;
 
 namespace LogCluster.Cli.Migration;
@@ -9,14 +10,33 @@ namespace LogCluster.Cli.Migration;
 /// </summary>
 internal sealed class MigrationPlan
 {
-    private static readonly string[] Sections = ["vhosts", "parameters", "policies", "exchanges", "queues", "bindings"];
+    /// <summary>Only LogCluster has this in its overview.</summary>
+    private const string UserManagement = "user_management";
+
+    private static readonly string[] Sections =
+    [
+        "vhosts",
+        "parameters",
+        "policies",
+        "exchanges",
+        "queues",
+        "bindings",
+        "users",
+        "topic_permissions",
+        "permissions",
+    ];
 
     private readonly Dictionary<string, List<JsonNode>> _sections;
+
+    /// <summary>RabbitMQ's permissions of the user who reads the source.</summary>
+    private List<JsonNode> _ownPermissions = [];
 
     private MigrationPlan(JsonNode export, string[] hosts) =>
         _sections = Sections.ToDictionary(
             section => section,
-            section => Items(export[section]).FindAll(entry => hosts is [] || hosts.Contains(HostOf(entry), StringComparer.Ordinal)),
+            section =>
+                Items(export[section])
+                    .FindAll(entry => hosts is [] || section == "users" || hosts.Contains(HostOf(entry), StringComparer.Ordinal)),
             StringComparer.Ordinal
         );
 
@@ -55,9 +75,14 @@ internal sealed class MigrationPlan
         if (hosts.Except(plan._sections["vhosts"].Select(HostOf), StringComparer.Ordinal).FirstOrDefault() is { } unknown)
             throw new AdminException($"The source has no vhost {unknown}.");
 
-        plan.NoteClients(export, Items(await source.GetAsync("connections?columns=vhost,protocol", cancellation)));
+        var (ofSource, ofTarget) = (await source.GetAsync("overview", cancellation), await target.GetAsync("overview", cancellation));
+        if (ofSource[UserManagement] is null)
+            plan._ownPermissions = plan._sections["permissions"].FindAll(permission => NameOf(permission) == source.User);
+        plan.LeaveUsers(ofTarget, target.User, hasAllHosts: hosts is []);
+        plan.LeaveBindingsOfRabbit();
+        plan.NoteClients(Items(await source.GetAsync("connections?columns=vhost,protocol", cancellation)));
         plan.LeaveTemporaryQueues();
-        plan.CompareQuorumQueues(await source.GetAsync("overview", cancellation), await target.GetAsync("overview", cancellation));
+        plan.CompareQuorumQueues(ofSource, ofTarget);
         plan.LeaveRefused(
             Items(await target.CallAsync(HttpMethod.Post, "definitions-check", plan.Definitions, isOptional: true, cancellation))
         );
@@ -67,6 +92,56 @@ internal sealed class MigrationPlan
         return plan;
     }
 
+    /// <summary>Throws <see cref="AdminException"/> if an end would refuse the move of these queues' messages. Changes nothing.</summary>
+    public async Task CheckMoveAsync(AmqpSide source, AmqpSide target, List<SourceQueue> queues, CancellationToken cancellation)
+    {
+        if (queues is [])
+            return;
+        if (queues.Find(queue => !MayRead(queue)) is { } closed)
+            throw new AdminException($"The user {source.User} may not read the queue {closed.Name} of {closed.Host} at the source.");
+        var moves = queues.Select(queue => new JsonObject
+        {
+            ["vhost"] = queue.Host,
+            ["name"] = queue.Name,
+            ["exchange"] = QueueMove.DetourOf(queue),
+        });
+        var check = new JsonObject
+        {
+            ["vhosts"] = Definitions["vhosts"]!.DeepClone(),
+            ["moves"] = new System.Text.Json.Nodes.JsonArray([.. moves]),
+        };
+        if (Items(await target.CallAsync(HttpMethod.Post, "definitions-check", check, isOptional: true, cancellation)) is [var refusal, ..])
+            throw new AdminException(
+                $"The target would refuse the messages: {refusal["reason"]}.\nGive the user all rights in that vhost."
+            );
+
+        var hosts = queues.Select(queue => queue.Host).Distinct(StringComparer.Ordinal).ToList();
+        foreach (var host in hosts)
+            await (await source.ConnectAsync(host, cancellation)).DisposeAsync();
+        // A virtual host that the move will add cannot be opened yet, and the user may have no right in the others.
+        var existing = Items(await target.GetAsync("vhosts?columns=name", cancellation)).Select(NameOf);
+        foreach (var host in hosts.Intersect(existing, StringComparer.Ordinal).DefaultIfEmpty())
+            await target.ProbeAsync(host, cancellation);
+    }
+
+    private bool MayRead(SourceQueue queue)
+    {
+        if (_ownPermissions.Find(permission => HostOf(permission) == queue.Host) is not { } own)
+            return true;
+        try
+        {
+            return $"{own["read"]}" is { Length: > 0 } pattern
+                && Regex.IsMatch(queue.Name, pattern, RegexOptions.None, TimeSpan.FromSeconds(1));
+        }
+        catch (Exception e) when (e is ArgumentException or RegexMatchTimeoutException)
+        {
+            // Only the source can judge this pattern.
+            return true;
+        }
+    }
+
+    private static string NameOf(JsonNode entry) => $"{entry["name"] ?? entry["user"] ?? entry["source"]}";
+
     private static List<JsonNode> Items(JsonNode? list) => [.. list?.AsArray().OfType<JsonNode>() ?? []];
 
     private static string HostOf(JsonNode entry) => $"{entry["vhost"] ?? entry["name"]}";
@@ -74,12 +149,10 @@ internal sealed class MigrationPlan
     private static (string Host, string Name) KeyOf(JsonNode entry, string field = "name") => (HostOf(entry), $"{entry[field]}");
 
     private void Note(JsonNode entry, string section, string text, bool isObstacle = false) =>
-        Remarks.Add(new($"{entry["name"]} ({section} of {HostOf(entry)})", text, isObstacle));
+        Remarks.Add(new($"{NameOf(entry)} ({section}{(section == "users" ? "" : $" of {HostOf(entry)}")})", text, isObstacle));
 
-    private void NoteClients(JsonNode export, List<JsonNode> connections)
+    private void NoteClients(List<JsonNode> connections)
     {
-        if (Items(export["users"]).ConvertAll(user => $"{user["name"]}") is [_, ..] users)
-            Remarks.Add(new($"{Excerpt.OfNames(users)} (users)", "passwords and permissions are not copied", IsObstacle: false));
         var hosts = _sections["vhosts"].ConvertAll(HostOf);
         var protocols = connections.Where(one => hosts.Contains(HostOf(one))).Select(one => $"{one["protocol"]}");
         foreach (
@@ -118,37 +191,78 @@ internal sealed class MigrationPlan
             isObstacle: false
         );
 
+    /// <summary>None of these is an obstacle: their clients get users of the target.</summary>
+    private void LeaveUsers(JsonNode target, string ownUser, bool hasAllHosts)
+    {
+        var permitted = _sections["permissions"].Select(NameOf).ToHashSet(StringComparer.Ordinal);
+        _sections["users"].RemoveAll(user => !hasAllHosts && !permitted.Contains(NameOf(user)));
+        var management = $"{target[UserManagement] ?? ($"{target["cluster_name"]}" == "LogCluster" ? "its release is too old" : "on")}";
+        foreach (var left in _sections["users"].GroupBy(ReasonToLeave, StringComparer.Ordinal).Where(left => left.Key is not null).ToList())
+        {
+            Remarks.Add(new($"{Excerpt.OfNames([.. left.Select(NameOf)])} (users)", $"not copied, because {left.Key}", IsObstacle: false));
+            Remove("users", [.. left]);
+        }
+
+        string? ReasonToLeave(JsonNode user) =>
+            management != "on" ? $"on the target {management}"
+            : NameOf(user) == ownUser ? "the move itself logs in with this name"
+            : NameOf(user) == "guest" ? "the target may admit it from anywhere"
+            : user["password_hash"] is null ? "the source has no hash of the password"
+            : null;
+    }
+
     private void LeaveRefused(List<JsonNode> refusals)
     {
-        foreach (var section in refusals.GroupBy(refusal => $"{refusal["section"]}", StringComparer.Ordinal))
+        // Each removal moves the later entries, so the indexes are resolved first.
+        var refused = (
+            from refusal in refusals
+            let section = $"{refusal["section"]}"
+            select (Section: section, Entry: _sections[section][(int)refusal["index"]!], Reason: $"{refusal["reason"]}")
+        ).ToList();
+        foreach (var section in refused.GroupBy(one => one.Section, StringComparer.Ordinal))
+        {
+            // An entry that has left with its virtual host, its end or its user needs no remark of its own.
+            var present = _sections[section.Key].ToHashSet();
             Leave(
                 section.Key,
-                [.. section.Select(refusal => (_sections[section.Key][(int)refusal["index"]!], $"{refusal["reason"]}"))],
+                [.. section.Where(one => present.Contains(one.Entry)).Select(one => (one.Entry, one.Reason))],
                 isObstacle: true
             );
-        var hosts = _sections["vhosts"].Select(HostOf).ToHashSet(StringComparer.Ordinal);
-        foreach (var entries in _sections.Values)
-            entries.RemoveAll(entry => !hosts.Contains(HostOf(entry)));
-        foreach (
-            var binding in _sections["bindings"]
-                .FindAll(binding => $"{binding["source"]}".StartsWith("amq.rabbitmq.", StringComparison.Ordinal))
-        )
-        {
-            _sections["bindings"].Remove(binding);
-            Remarks.Add(new($"{binding["source"]} (bindings of {HostOf(binding)})", "only RabbitMQ has this exchange", IsObstacle: true));
         }
     }
 
-    /// <summary>Takes entries out of the plan, with their bindings.</summary>
+    private void LeaveBindingsOfRabbit() =>
+        Leave(
+            "bindings",
+            _sections["bindings"]
+                .FindAll(binding => $"{binding["source"]}".StartsWith("amq.rabbitmq.", StringComparison.Ordinal))
+                .ConvertAll(binding => (binding, "only RabbitMQ has this exchange")),
+            isObstacle: true
+        );
+
     private void Leave(string section, List<(JsonNode Entry, string Reason)> left, bool isObstacle)
     {
         left.ForEach(one => Note(one.Entry, section, one.Reason, isObstacle));
-        var keys = left.Select(one => KeyOf(one.Entry)).ToHashSet();
-        _sections[section].RemoveAll(entry => keys.Contains(KeyOf(entry)));
-        _sections["bindings"]
-            .RemoveAll(binding =>
-                ($"{binding["destination_type"]}s" == section && keys.Contains(KeyOf(binding, "destination")))
-                || (section == "exchanges" && keys.Contains(KeyOf(binding, "source")))
+        Remove(section, [.. left.Select(one => one.Entry)]);
+    }
+
+    /// <summary>Takes entries out of the plan, with all that depend on them.</summary>
+    private void Remove(string section, HashSet<JsonNode> left)
+    {
+        _sections[section].RemoveAll(left.Contains);
+        var keys = left.Select(entry => KeyOf(entry)).ToHashSet();
+        var names = left.Select(NameOf).ToHashSet(StringComparer.Ordinal);
+        foreach (var (other, entries) in _sections)
+            entries.RemoveAll(entry =>
+                (section, other) switch
+                {
+                    ("vhosts", not "users") => names.Contains(HostOf(entry)),
+                    ("users", "permissions" or "topic_permissions") => names.Contains(NameOf(entry)),
+                    ("queues" or "exchanges", "bindings") => (
+                        $"{entry["destination_type"]}s" == section && keys.Contains(KeyOf(entry, "destination"))
+                    ) || (section == "exchanges" && keys.Contains(KeyOf(entry, "source"))),
+                    _ => false,
+                }
             );
     }
 

@@ -25,6 +25,9 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     private string? _detour;
     private long _movedCount;
 
+    /// <summary>The exchange for the messages whose key is not the name of their queue.</summary>
+    public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
+
     /// <summary>A cancellation ends it after the current batch.</summary>
     public async Task<MoveOutcome> RunAsync(Progress progress, CancellationToken stop)
     {
@@ -120,7 +123,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     {
         if (_detour is null && batch.Exists(NeedsDetour))
         {
-            _detour = $"moved.{queue.Name}";
+            _detour = DetourOf(queue);
             await target.Channel.ExchangeDeclareAsync(_detour, ExchangeType.Fanout, durable: true, autoDelete: true);
             await target.Channel.QueueBindAsync(queue.Name, _detour, routingKey: "");
         }

@@ -17,7 +17,7 @@ internal static class SecretRecords
         switch (decoded?.Value)
         {
             case UserScramCredentialRecord credential:
-                credential.Salt = credential.StoredKey = credential.ServerKey = default;
+                credential.Salt = credential.StoredKey = credential.ServerKey = credential.RabbitHash = default;
                 break;
             case ConfigRecord { Value: not null } config
                 when Array.Exists(Words, word => config.Name.Contains(word, StringComparison.OrdinalIgnoreCase)):

@@ -9,6 +9,12 @@ public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] Serve
     public const int IterationsMin = 4_096;
     public const int IterationsMax = 16_384;
 
+    /// <summary>
+    /// The same password as RabbitMQ stores it, for a user of its management API; otherwise empty. If only this is known, the other values
+    /// fit no password.
+    /// </summary>
+    public byte[] RabbitHash { get; init; } = [];
+
     public static ScramCredential Of(ScramMechanism mechanism, ReadOnlySpan<byte> saltedPassword, byte[] salt, int iterations) =>
         new(salt, mechanism.Hash(mechanism.ClientKey(saltedPassword)), mechanism.Hmac(saltedPassword, "Server Key"u8), iterations);
 }

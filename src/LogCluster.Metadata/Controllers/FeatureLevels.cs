@@ -45,6 +45,9 @@ public static class FeatureLevels
     /// <summary>From this level on, a new queue may have 256 priorities, or the rules of RabbitMQ 4.3.</summary>
     public const short QueueBehaviorsOwnLevel = 1;
 
+    /// <summary>From this level on, users may have RabbitMQ's password hashes, permissions and tags.</summary>
+    public const short AmqpUsersOwnLevel = 1;
+
     /// <summary>
     /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
     /// node.

@@ -15,7 +15,9 @@ internal static class ScramAlteration
     {
         var response = new AlterUserScramCredentialsResponse();
         var records = new List<IMetadataRecord>();
-        var changes = request.Deletions.Select(deletion => Delete(image.Credentials, deletion)).Concat(request.Upsertions.Select(Set));
+        var changes = request
+            .Deletions.Select(deletion => Delete(image.Credentials, deletion))
+            .Concat(request.Upsertions.Select(wanted => Set(image, wanted)));
         foreach (var ofUser in changes.GroupBy(change => change.User, StringComparer.Ordinal))
         {
             var fault = image.Require(MetadataVersions.Scram, "SCRAM") ?? ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
@@ -44,7 +46,7 @@ internal static class ScramAlteration
             : new(deletion.Name, null, new RemoveUserScramCredentialRecord { Name = deletion.Name, Mechanism = deletion.Mechanism });
     }
 
-    private static Change Set(AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted)
+    private static Change Set(MetadataImage image, AlterUserScramCredentialsRequest.ScramCredentialUpsertion wanted)
     {
         var mechanism = ScramMechanism.Find(wanted.Mechanism);
         var fault = FaultOf(wanted.Name, mechanism)
@@ -53,11 +55,21 @@ internal static class ScramAlteration
                 { Iterations: < ScramCredential.IterationsMin } => Unacceptable("Too few iterations"),
                 { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
                 { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
+                { RabbitHash.IsEmpty: false } when image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel => Unacceptable(
+                    "A hash of RabbitMQ needs a cluster whose upgrade is finalized"
+                ),
+                { RequiresSameHash: true }
+                    when !wanted.RabbitHash.Span.SequenceEqual(image.Credentials.Find(wanted.Name, mechanism!)?.RabbitHash) => Unacceptable(
+                    "The password has changed meanwhile"
+                ),
                 _ => null,
             };
         if (fault is not null)
             return new(wanted.Name, fault);
-        var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations);
+        var credential = ScramCredential.Of(mechanism!, wanted.SaltedPassword.Span, wanted.Salt.ToArray(), wanted.Iterations) with
+        {
+            RabbitHash = wanted.RabbitHash.ToArray(),
+        };
         return new(wanted.Name, null, CredentialsImage.RecordOf(wanted.Name, wanted.Mechanism, credential));
     }
 

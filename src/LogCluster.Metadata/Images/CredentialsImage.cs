@@ -33,7 +33,13 @@ public sealed record CredentialsImage
             UserScramCredentialRecord set => WithUser(
                 set.Name,
                 Of(set.Name)
-                    .SetItem(set.Mechanism, new(set.Salt.ToArray(), set.StoredKey.ToArray(), set.ServerKey.ToArray(), set.Iterations))
+                    .SetItem(
+                        set.Mechanism,
+                        new(set.Salt.ToArray(), set.StoredKey.ToArray(), set.ServerKey.ToArray(), set.Iterations)
+                        {
+                            RabbitHash = set.RabbitHash.ToArray(),
+                        }
+                    )
             ),
             RemoveUserScramCredentialRecord removed => WithUser(removed.Name, Of(removed.Name).Remove(removed.Mechanism)),
             DelegationTokenRecord token => this with { Tokens = Tokens.SetItem(token.TokenId, token) },
@@ -54,6 +60,7 @@ public sealed record CredentialsImage
             StoredKey = credential.StoredKey,
             ServerKey = credential.ServerKey,
             Iterations = credential.Iterations,
+            RabbitHash = credential.RabbitHash,
         };
 
     private ImmutableSortedDictionary<sbyte, ScramCredential> Of(string user) =>

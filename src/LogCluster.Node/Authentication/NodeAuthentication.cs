@@ -70,6 +70,9 @@ public sealed class NodeAuthentication
     /// <summary>True if a listener has SASL.</summary>
     public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
 
+    /// <summary>True if the users of the metadata can log in on some listener.</summary>
+    public bool HasScram => _listeners.Values.Any(listener => listener?.Sasl?.HasScram == true);
+
     /// <summary>For each listener with a certificate, when that or a link of its chain expires.</summary>
     public IEnumerable<(string Listener, DateTimeOffset ExpiresAt)> CertificateExpiries =>
         from context in _contexts
@@ -117,6 +120,9 @@ public sealed class NodeAuthentication
         await Task.Delay(RefusalDelay, _time, CancellationToken.None);
         return false;
     }
+
+    /// <summary>Whether the configuration of some listener names this user for PLAIN.</summary>
+    public bool HasPlainUser(string user) => _listeners.Values.Any(listener => listener?.Sasl?.HasPlainUser(user) == true);
 
     public bool HasTls(string listener) => _listeners[listener]?.Tls is not null;
 

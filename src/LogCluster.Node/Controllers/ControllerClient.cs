@@ -62,6 +62,26 @@ public sealed class ControllerClient(
             machine => machine.DeleteAcls(request)
         );
 
+    /// <summary>Creates ACLs in this broker's own name.</summary>
+    public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request) =>
+        SendCommandAsync(request, response => First(response.Results, result => result.ErrorCode), machine => machine.CreateAcls(request));
+
+    /// <summary>Deletes ACLs in this broker's own name.</summary>
+    public Task<DeleteAclsResponse> DeleteAclsAsync(DeleteAclsRequest request) =>
+        SendCommandAsync(
+            request,
+            response => First(response.FilterResults, result => result.ErrorCode),
+            machine => machine.DeleteAcls(request)
+        );
+
+    /// <summary>Changes users in this broker's own name.</summary>
+    public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request) =>
+        SendCommandAsync(
+            request,
+            response => First(response.Results, user => user.ErrorCode),
+            machine => machine.AlterCredentials(request)
+        );
+
     internal Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request, ClientCall call) =>
         ForwardCommandAsync(
             request,

@@ -86,7 +86,7 @@ internal sealed class ChannelPublisher
                 .SelectMany(routed => routed.Exchange is null ? routed.Queues : (IEnumerable<Destination>)[routed.Exchange])
                 .Distinct()
         )
-            _session.Rights.Require(entry, AclOperation.Write, entry.Guarded);
+            _session.Rights.Require(entry, AclOperation.Write, entry is AmqpQueue queue ? queue.DirectProtection : entry.Protection);
         var hasLostQueue = _transaction.Exists(routed => routed.Queues.Exists(queue => _session.Topology.FindQueue(queue.Id) is null));
         foreach (var routed in _transaction)
         {
@@ -171,7 +171,7 @@ internal sealed class ChannelPublisher
         {
             if (ReplyConsumer.TryParse(key) is { } address)
                 (routed.Replies ??= []).Add(address);
-            else if (_session.FindQueue(key, AclOperation.Write) is { } queue)
+            else if (_session.FindDirectTarget(key) is { } queue)
                 routed.Queues.Add(queue);
         }
 
@@ -193,7 +193,7 @@ internal sealed class ChannelPublisher
         var properties = message.Properties;
         if (properties.Bytes.Length > MessageProperties.BytesMax)
             throw AmqpException.Precondition($"the properties of a message may have at most {MessageProperties.BytesMax} bytes");
-        if (properties.UserId is { } user && user != _session.User)
+        if (properties.UserId is { } user && user != _session.User && !_session.Rights.HasTag("impersonator"))
             throw AmqpException.Precondition($"user_id property set to '{user}' but authenticated user was '{_session.User}'");
         if (properties is { Expiration: { } expiration, TtlMs: not <= QueueArguments.DurationMsMax })
             throw AmqpException.Precondition($"invalid expiration '{expiration}': it must be a number of milliseconds");

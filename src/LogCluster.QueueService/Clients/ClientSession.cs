@@ -9,6 +9,7 @@ using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -137,6 +138,9 @@ internal class ClientSession
     public Resource ResourceOf(string name, bool mustHash = false) =>
         Resource.Topic(ResourceNames.Of(VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash));
 
+    /// <summary>Both names in ACLs of such a queue or exchange.</summary>
+    public Protection ProtectionOf(string name) => new(ResourceOf(name), AmqpAclNames.Of(VirtualHost, name));
+
     /// <summary>Finds an exchange on which the client has this right. Without the right it does not learn whether there is one.</summary>
     public AmqpExchange? FindExchange(string name, AclOperation operation) =>
         Guard(Topology.FindExchange(VirtualHost, name), "exchange", name, operation);
@@ -144,6 +148,20 @@ internal class ClientSession
     /// <summary>The same for a queue.</summary>
     public AmqpQueue? FindQueue(string name, AclOperation operation) =>
         Guard(Topology.FindQueue(VirtualHost, name), "queue", name, operation);
+
+    /// <summary>Finds a queue to which the client may publish through the default exchange.</summary>
+    public AmqpQueue? FindDirectTarget(string name)
+    {
+        var queue = Topology.FindQueue(VirtualHost, name);
+        if (!Rights.IsUnlimited)
+            Require(
+                "queue",
+                name,
+                AclOperation.Write,
+                queue?.DirectProtection ?? new(ResourceOf(name), Protection.OfDefaultExchange(VirtualHost))
+            );
+        return queue;
+    }
 
     /// <summary>Finds a queue whose messages the client may take. Throws if there is none.</summary>
     public AmqpQueue Readable(string name)
@@ -169,8 +187,14 @@ internal class ClientSession
     private T? Guard<T>(T? found, string kind, string name, AclOperation operation)
         where T : Destination
     {
-        if (!Rights.IsUnlimited && !Rights.Check(operation, found?.Guarded ?? ResourceOf(name)))
-            throw Rights.Refusal(Destination.Describe(kind, name, VirtualHost), operation, found?.Guarded ?? ResourceOf(name));
+        if (!Rights.IsUnlimited)
+            Require(kind, name, operation, found?.Protection ?? ProtectionOf(name));
         return found;
+    }
+
+    private void Require(string kind, string name, AclOperation operation, Protection target)
+    {
+        if (Rights.FindDenial(operation, target) is { } denial)
+            throw Rights.Refusal(Destination.Describe(kind, name, VirtualHost), denial);
     }
 }

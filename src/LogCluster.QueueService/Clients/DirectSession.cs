@@ -38,12 +38,19 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
     /// <summary>Runs some work on a new session. When this completes, its settlements are stored and all other messages are back.</summary>
     /// <param name="user">The name that the property user-id of its messages must have.</param>
-    public static async Task UseAsync(Gateway gateway, Caller caller, string virtualHost, string user, Func<DirectSession, Task> work)
+    /// <param name="hasEveryPermission">For the work that RabbitMQ lets an administrator do without permissions.</param>
+    public static async Task UseAsync(
+        Gateway gateway,
+        Caller caller,
+        string virtualHost,
+        string user,
+        Func<DirectSession, Task> work,
+        bool hasEveryPermission = false
+    )
     {
-        var node = gateway.Node;
-        new VirtualHostRights(gateway, caller).Require(virtualHost);
-        using var link = new InnerConnection(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
+        using var link = Connect(gateway, caller, virtualHost, hasEveryPermission);
         var session = new DirectSession(gateway, link.Connection, virtualHost, user);
+        session._session.Rights.HasEveryPermission = hasEveryPermission;
         var running = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
         session._session.Strand.Post(() => running.SetResult(session.RunAsync(work)));
         try
@@ -55,6 +62,15 @@ internal sealed class DirectSession : IStrandOwner, IChannel
             // The next call gets a new connection, so this one serves the pause that a quota demands.
             await link.Connection.Mute.WaitAsync(link.Connection);
         }
+    }
+
+    /// <summary>Lends a session that never runs, for checks that change nothing. Its virtual host need not exist yet.</summary>
+    public static void Inspect(Gateway gateway, Caller caller, string virtualHost, bool hasEveryPermission, Action<ClientSession> check)
+    {
+        using var link = Connect(gateway, caller, virtualHost, hasEveryPermission);
+        var session = new DirectSession(gateway, link.Connection, virtualHost, user: "")._session;
+        session.Rights.HasEveryPermission = hasEveryPermission;
+        check(session);
     }
 
     public Task DeclareAsync(ExchangeRequest request) => CallAsync(() => new ExchangeOperations(_session).DeclareAsync(request));
@@ -152,6 +168,14 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         if (failure is not AmqpException)
             _session.Node.Report(failure);
         _failure ??= failure as AmqpException ?? new AmqpException(ReplyCode.InternalError, "the node has failed; its log says why");
+    }
+
+    private static InnerConnection Connect(Gateway gateway, Caller caller, string virtualHost, bool hasEveryPermission)
+    {
+        var node = gateway.Node;
+        if (!hasEveryPermission)
+            new VirtualHostRights(gateway, caller).Require(virtualHost);
+        return new(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
     }
 
     private async Task RunAsync(Func<DirectSession, Task> work)

@@ -57,11 +57,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             await session.ConfirmKnownAsync();
         if (session.FindExchange(name, AclOperation.Describe) is not { } current)
             return;
-        current.RequireSame("type", request.Type, current.Record.Type);
-        current.RequireSame("durable", request.Durable, current.Record.IsDurable);
-        current.RequireSame("auto_delete", request.AutoDelete, current.Record.IsAutoDelete);
-        current.RequireSame("internal", request.Internal, current.Record.IsInternal);
-        current.RequireSame(AmqpExchange.AlternateArgument, request.Arguments);
+        RequireSame(current, request);
         // As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.
         if (
             current.Alternate is { } other
@@ -70,6 +66,34 @@ internal readonly struct ExchangeOperations(ClientSession session)
             && new RouteOwner(session.Rights.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
         )
             await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Rights.AsOwner });
+    }
+
+    /// <summary>Throws what the declaration would, as far as this node can foresee it. Changes nothing.</summary>
+    public void Check(ExchangeRequest request)
+    {
+        if (FaultOf(request.Type, request.Arguments) is { } fault)
+            throw AmqpException.Precondition(fault);
+        var name = NameOf(request.Name);
+        if (session.FindExchange(name, AclOperation.Describe) is { } current)
+            RequireSame(current, request);
+        else if (!Array.Exists(Standard, standard => standard == (name, request.Type)))
+            CheckNew(name, request);
+    }
+
+    /// <summary>The same for a binding, whose ends may not exist yet.</summary>
+    /// <param name="exchanges">Those that will be declared before it, by name.</param>
+    /// <param name="queues">The names of such queues.</param>
+    public void Check(BindingRequest request, IReadOnlyDictionary<string, ExchangeRequest> exchanges, IReadOnlySet<string> queues)
+    {
+        var (type, arguments) = Foresee(request.Source, AclOperation.Read, exchanges);
+        if (!request.IsToQueue)
+            _ = Foresee(request.Target, AclOperation.Write, exchanges);
+        else if (session.FindQueue(request.Target, AclOperation.Write) is { } queue)
+            session.Unlocked(queue);
+        else if (!queues.Contains(request.Target))
+            throw session.NotFound("queue", request.Target);
+        if (FaultOf(IBindingIndex.RoutingTypeOf(type, arguments), request) is { } fault)
+            throw AmqpException.Precondition(fault);
     }
 
     public async Task DeleteAsync(string given, bool ifUnused)
@@ -114,7 +138,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
         var known = session.Topology.FindBinding(binding);
         if (target is AmqpQueue queue && (known is not null || !request.Unbinds))
             session.Unlocked(queue);
-        if (!request.Unbinds && FaultOf(source, request) is { } fault)
+        if (!request.Unbinds && FaultOf(IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments), request) is { } fault)
             throw AmqpException.Precondition(fault);
         // A binding changes its owner only when the old one has lost its rights. Otherwise anybody could tie it to their own fate.
         if (request.Unbinds ? known is null : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true)
@@ -128,7 +152,26 @@ internal readonly struct ExchangeOperations(ClientSession session)
         session.Rights.Audit(request.Unbinds ? $"unbound {target} from {source}" : $"bound {target} to {source}");
     }
 
-    private async Task CreateAsync(string name, ExchangeRequest request)
+    private static void RequireSame(AmqpExchange current, ExchangeRequest request)
+    {
+        current.RequireSame("type", request.Type, current.Record.Type);
+        current.RequireSame("durable", request.Durable, current.Record.IsDurable);
+        current.RequireSame("auto_delete", request.AutoDelete, current.Record.IsAutoDelete);
+        current.RequireSame("internal", request.Internal, current.Record.IsInternal);
+        current.RequireSame(AmqpExchange.AlternateArgument, request.Arguments);
+    }
+
+    private (string Type, FieldTable Arguments) Foresee(
+        string name,
+        AclOperation operation,
+        IReadOnlyDictionary<string, ExchangeRequest> planned
+    ) =>
+        session.FindExchange(NameOf(name), operation) is { } known ? (known.Record.Type, known.Arguments)
+        : planned.TryGetValue(name, out var request) ? (request.Type, request.Arguments)
+        : Array.Find(Standard, standard => standard.Name == name).Type is { } type ? (type, default)
+        : throw session.NotFound(Kind, name);
+
+    private void CheckNew(string name, ExchangeRequest request)
     {
         if (Declarations.IsReserved(name))
             throw Declarations.Reserved(Kind, name);
@@ -144,6 +187,13 @@ internal readonly struct ExchangeOperations(ClientSession session)
             );
         }
 
+        if (request.Type == DelayedExchanges.Type)
+            _ = PlanDelayQueue(name, mustHash: false);
+    }
+
+    private async Task CreateAsync(string name, ExchangeRequest request)
+    {
+        CheckNew(name, request);
         var record = new ExchangeRecord
         {
             VirtualHost = session.VirtualHost,
@@ -157,7 +207,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             Owner = session.Rights.AsOwner,
         };
         (request.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
-        session.Rights.Audit($"declared {described}");
+        session.Rights.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
     }
 
     /// <summary>The delay queue comes first, so no message finds the exchange without it. A former one may be in its way.</summary>
@@ -179,9 +229,10 @@ internal readonly struct ExchangeOperations(ClientSession session)
     {
         var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
         var described = Destination.Describe(Kind, exchange, session.VirtualHost);
-        session.Rights.Require(described, AclOperation.Create, delayed);
-        session.Rights.Require(described, AclOperation.Create, due);
-        session.Rights.Require(described, AclOperation.Read, Resource.Group(due.Name));
+        var protection = session.ProtectionOf(exchange) with { Operation = AclOperation.Create };
+        session.Rights.Require(described, AclOperation.Create, protection with { Resource = delayed });
+        session.Rights.Require(described, AclOperation.Create, protection with { Resource = due });
+        session.Rights.Require(described, AclOperation.Read, protection with { Resource = Resource.Group(due.Name) });
         return new()
         {
             VirtualHost = session.VirtualHost,
@@ -207,8 +258,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             _ => null,
         };
 
-    private static string? FaultOf(AmqpExchange source, BindingRequest bind) =>
-        IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments) switch
+    private static string? FaultOf(string? routingType, BindingRequest bind) =>
+        routingType switch
         {
             "headers" when !HeaderBindings.IsValid(bind.Arguments) => "x-match must be all, any, all-with-x or any-with-x",
             HashIndex.Type when HashIndex.WeightOf(bind.Key) is null =>

@@ -37,6 +37,24 @@ internal sealed class QueueOperations(ClientSession session)
         return (name, counts);
     }
 
+    /// <summary>Throws what the declaration of a named queue would, as far as this node can foresee it. Changes nothing.</summary>
+    public void Check(QueueRequest request)
+    {
+        var name = Declarations.Strip(request.Name);
+        if (Declarations.IsReserved(name))
+            throw Declarations.Reserved(Kind, name);
+        var known = session.FindQueue(name, AclOperation.Describe);
+        request = WithDefaultType(request, known);
+        if (known is not null)
+        {
+            RequireSame(session.Unlocked(known), request);
+            return;
+        }
+
+        CheckArguments(name, request);
+        _ = Plan(name, request, ResourceNames.OfQueue(session.VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash: false));
+    }
+
     /// <summary>Returns the number of dropped messages.</summary>
     public async Task<long> PurgeAsync(string name)
     {
@@ -50,8 +68,8 @@ internal sealed class QueueOperations(ClientSession session)
     public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty)
     {
         var queue = session.Topology.FindQueue(session.VirtualHost, name);
-        var resource = queue is null ? session.ResourceOf(name) : Resource.Topic(queue.AclName);
-        session.Rights.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, resource);
+        var protection = queue?.OwnProtection ?? session.ProtectionOf(name);
+        session.Rights.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, protection);
         if (queue is null)
             return 0;
         if (session.Unlocked(queue).Record.OwnsTopic && !Node.Config.DeleteTopicEnable)
@@ -124,7 +142,7 @@ internal sealed class QueueOperations(ClientSession session)
         if (exchange.Length > 0)
             session.FindExchange(exchange, AclOperation.Write);
         else if (queue.Options.DeadLetterKey is { } key)
-            session.FindQueue(key, AclOperation.Write);
+            session.FindDirectTarget(key);
     }
 
     private static void RequireSame(AmqpQueue queue, QueueRequest request)
@@ -142,7 +160,7 @@ internal sealed class QueueOperations(ClientSession session)
             queue.RequireSame("x-topic", request.Arguments);
     }
 
-    private async Task CreateAsync(string name, QueueRequest request)
+    private void CheckArguments(string name, QueueRequest request)
     {
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
@@ -151,6 +169,11 @@ internal sealed class QueueOperations(ClientSession session)
             throw AmqpException.Precondition(
                 $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
             );
+    }
+
+    private async Task CreateAsync(string name, QueueRequest request)
+    {
+        CheckArguments(name, request);
         if (request.Exclusive)
             session.ExclusiveQueues.Add(name);
         var hasSuffix = !IsInMemory(request) && await MayAddSuffixAsync();
@@ -158,7 +181,7 @@ internal sealed class QueueOperations(ClientSession session)
         if (result.NameCollides)
             result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: true)));
         result.ThrowIfRefused();
-        session.Rights.Audit($"declared {described}");
+        session.Rights.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
 
         string ResourceOf(bool mustHash) =>
             hasSuffix
@@ -207,9 +230,9 @@ internal sealed class QueueOperations(ClientSession session)
             FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
         };
         var queue = new AmqpQueue(record);
-        session.Rights.Require(queue, AclOperation.Create, Resource.Topic(queue.AclName));
+        session.Rights.Require(queue, AclOperation.Create, queue.OwnProtection);
         if (!queue.IsInMemory)
-            session.Rights.Require(queue, AclOperation.Read, Resource.Group(queue.AclName));
+            session.Rights.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
         RequireDeadLettering(queue);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;

@@ -1,52 +1,69 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Applies Kafka's ACLs to one AMQP client. They know no exchanges, so an exchange counts as the topic of its name.</summary>
+/// <summary>Applies the ACLs to one AMQP client. They know no exchanges, so an exchange counts as the topic of its name.</summary>
 internal sealed class SessionRights(AmqpContext node, Caller caller)
 {
     private const string Request = "AMQP";
 
-    private readonly Access _access = new(node.Authorizer, caller, Request);
+    private AmqpAccess _access = new(node.Authorizer, caller, Request);
 
-    public bool IsUnlimited => _access.IsUnlimited;
+    public bool IsUnlimited => _access.OfKafka.IsUnlimited;
+
+    /// <inheritdoc cref="AmqpAccess.HasEveryPermission"/>
+    public bool HasEveryPermission
+    {
+        get => _access.HasEveryPermission;
+        set => _access = _access with { HasEveryPermission = value };
+    }
 
     /// <summary>The client as the owner of a binding; empty without an authorizer.</summary>
     public string AsOwner => $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
 
-    /// <summary>For filters, so a denial is not audited.</summary>
-    public bool Allows(AclOperation operation, Resource resource) => _access.Allows(operation, resource);
+    public bool HasTag(string tag) => _access.HasTag(tag);
 
-    /// <summary>A denial is audited. As for topics, the rights to create and to delete may be given for the whole cluster.</summary>
-    public bool Check(AclOperation operation, Resource resource) =>
-        (operation is AclOperation.Create or AclOperation.Delete && _access.Allows(operation, Resource.Cluster))
-        || _access.Check(operation, resource) is null;
+    /// <summary>For filters, so a denial is not audited.</summary>
+    public bool Allows(AclOperation operation, Resource resource) => _access.OfKafka.Allows(operation, resource);
+
+    /// <inheritdoc cref="Allows(AclOperation, Resource)"/>
+    public bool Allows(AclOperation operation, Protection target) => _access.Allows(operation, target);
+
+    /// <summary>
+    /// Audits a denial, and says which right is missing. As for topics, the cluster may have the rights to create and delete.
+    /// </summary>
+    public string? FindDenial(AclOperation operation, Protection target) =>
+        operation is AclOperation.Create or AclOperation.Delete && Allows(operation, Resource.Cluster)
+            ? null
+            : _access.FindDenial(operation, target);
 
     /// <param name="subject">Names the queue or the exchange in the error.</param>
-    public void Require(object subject, AclOperation operation, Resource resource)
+    public void Require(object subject, AclOperation operation, Protection target)
     {
-        if (!Check(operation, resource))
-            throw Refusal(subject, operation, resource);
+        if (FindDenial(operation, target) is { } denial)
+            throw Refusal(subject, denial);
+    }
+
+    public void RequireOnCluster(string subject, AclOperation operation)
+    {
+        if (_access.OfKafka.Check(operation, Resource.Cluster) is not null)
+            throw Refusal(subject, $"may not {AclWords.Of(operation)} {Resource.Cluster}");
     }
 
     /// <summary>A durable queue asks for the same as Kafka's share consumers need.</summary>
     public void RequireReading(AmqpQueue queue)
     {
-        Require(queue, AclOperation.Read, queue.Guarded);
+        Require(queue, AclOperation.Read, queue.Protection);
         if (!queue.IsInMemory)
-            Require(queue, AclOperation.Read, Resource.Group(queue.AclName));
+            Require(queue, AclOperation.Read, queue.GroupProtection);
     }
 
-    public AmqpException Refusal(object subject, AclOperation operation, Resource resource) =>
-        new(
-            ReplyCode.AccessRefused,
-            $"access to {subject} refused for user '{caller.Principal.Name}', who may not {AclWords.Of(operation)} {resource}"
-        );
+    public AmqpException Refusal(object subject, string denial) =>
+        new(ReplyCode.AccessRefused, $"access to {subject} refused for user '{caller.Principal.Name}', who {denial}");
 
     public void Audit(string change) => node.Authorizer.Audit.Changed(caller, Request, change);
 }

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// Decides which virtual hosts a caller may use: those in which it has a right on some name, existing or not. So there is no right of its
-/// own for that, which an upgrade would have to grant. Not thread-safe.
+/// own for that, which an upgrade would have to grant. A permission of RabbitMQ is such a right. Not thread-safe.
 /// </summary>
 internal sealed class VirtualHostRights(Gateway gateway, Caller caller)
 {
@@ -35,7 +35,9 @@ internal sealed class VirtualHostRights(Gateway gateway, Caller caller)
     private (string? Host, AclImage? Acls) _allowed;
 
     /// <summary>True if it may use some virtual host.</summary>
-    public bool HasAny => HasAll || HasRightOnAnyName;
+    public bool HasAny => HasAll || HasRightOnAnyName || Permissions.HasPermissionBelow(AmqpAclNames.Start);
+
+    private AmqpAccess Permissions => new(gateway.Node.Authorizer, caller, Request);
 
     private AmqpContext Node => gateway.Node;
 
@@ -73,8 +75,11 @@ internal sealed class VirtualHostRights(Gateway gateway, Caller caller)
         Require(host, ReplyCode.NotAllowed);
     }
 
+    public bool HasPermissionIn(string host) => Permissions.HasPermissionBelow(AmqpAclNames.Of(host));
+
     private bool AllowsByName(string host) =>
         HasAll
+        || HasPermissionIn(host)
         || AccessPolicy
             .SamplesFor(Node.Authorizer.Image?.Acls.Set, caller, ResourceType.Topic, ResourceNames.PrefixOf(host))
             .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasRightOn(Resource.Topic(name)));

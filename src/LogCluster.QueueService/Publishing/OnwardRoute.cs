@@ -1,7 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
 using LogCluster.Messaging.Routing;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
@@ -64,16 +63,16 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
     private static Sender? SenderOf(string caller) =>
         caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");
 
-    private string? FindDenial(List<Destination> entries) =>
-        Owner is null
-            ? null
-            : node.Queues.Services.Producer.Owners.FindDenial(
-                Owner,
-                [
-                    new(AclOperation.Read, queue.Guarded.Name),
-                    .. entries.Select(entry => new TopicRight(AclOperation.Write, entry.Guarded.Name)),
-                ]
-            );
+    private string? FindDenial(List<Destination> entries)
+    {
+        if (Owner is not { } owner)
+            return null;
+        var access = AmqpAccess.OfOwner(node.Authorizer, owner);
+        var denial = access.FindDenial(AclOperation.Read, queue.Protection);
+        foreach (var entry in entries)
+            denial ??= access.FindDenial(AclOperation.Write, entry is AmqpQueue named ? named.DirectProtection : entry.Protection);
+        return denial is null ? null : $"{owner.Caller.Principal} {denial}";
+    }
 
     /// <summary>The exchange, or for the default exchange the queues of the keys.</summary>
     private List<Destination> EntriesOf(List<string> keys)

@@ -6,6 +6,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -24,6 +25,11 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
 
     /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
     public abstract Resource Guarded { get; }
+
+    public virtual Protection Protection => new(Guarded, Permission);
+
+    /// <summary>The name of RabbitMQ's permissions for it.</summary>
+    public string Permission => field ??= AmqpAclNames.Of(virtualHost, name);
 
     /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
     public abstract string Declarer { get; }
@@ -84,6 +90,18 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     public string AclName { get; } = ResourceNames.InAcls(record);
 
     public override Resource Guarded => Resource.Topic(IsInMemory || record.OwnsTopic ? AclName : record.Topic);
+
+    public override Protection Protection => new(Guarded, Permission, NeedsResource: !IsInMemory && !record.OwnsTopic);
+
+    /// <summary>For a publish through the default exchange.</summary>
+    public Protection DirectProtection => Protection with { Permission = DirectPermission };
+
+    /// <summary>To create and to delete it. That touches no topic which it does not own.</summary>
+    public Protection OwnProtection => new(Resource.Topic(AclName), Permission);
+
+    public Protection GroupProtection => new(Resource.Group(AclName), Permission);
+
+    private string DirectPermission => field ??= Protection.OfDefaultExchange(VirtualHost);
 
     public override long MemoryBytes => base.MemoryBytes + 3_000;
 
@@ -172,8 +190,11 @@ internal sealed class RouteOwner(string caller)
         var acls = authorizer.Image?.Acls;
         if (caller.Length == 0 || (acls is not null && ReferenceEquals(acls, _allowedBy)))
             return true;
-        var access = authorizer.AccessOf(new Sender(Caller.TryParse(caller)!, AmqpContext.ClientId, "an AMQP binding"));
-        if ((access.Check(AclOperation.Read, source.Guarded) ?? access.Check(AclOperation.Write, target.Guarded)) is not null)
+        var access = AmqpAccess.OfOwner(authorizer, new Sender(Caller.TryParse(caller)!, AmqpContext.ClientId, "an AMQP binding"));
+        if (
+            (access.FindDenial(AclOperation.Read, source.Protection) ?? access.FindDenial(AclOperation.Write, target.Protection))
+            is not null
+        )
             return false;
         _allowedBy = acls;
         return true;

@@ -11,6 +11,7 @@ using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -160,8 +161,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     {
         var sender = CreatorOf(queue);
         var access = node.Authorizer.AccessOf(sender);
+        var permission = queue.IsDelayQueue ? AmqpAclNames.Of(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
         return
-            queue.AclName == queue.Record.Topic
+            (queue.AclName == queue.Record.Topic && !AmqpAccess.OfOwner(node.Authorizer, sender).Permits(AclOperation.Create, permission))
             || access.Allows(AclOperation.Create, Resource.Cluster)
             || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))
             ? node.Topics.CreateAsync(sender, request)

@@ -29,8 +29,14 @@ public sealed class SaslServer
     /// <summary>The check of tokens; null without OAUTHBEARER.</summary>
     public OAuthServer? OAuth { get; private set; }
 
+    /// <summary>Whether the users of the metadata can log in here.</summary>
+    public bool HasScram => _scram.Count > 0;
+
+    /// <summary>Whether the configuration names this user for PLAIN.</summary>
+    public bool HasPlainUser(string user) => _plain?.Knows(user) == true;
+
     /// <summary>Whether PLAIN or SCRAM has a user of this name.</summary>
-    public bool Knows(string user) => _plain?.Knows(user) == true || _scram.Exists(scram => scram.Knows(user));
+    public bool Knows(string user) => HasPlainUser(user) || _scram.Exists(scram => scram.Knows(user));
 
     /// <summary>Whether a user of PLAIN or SCRAM has this password.</summary>
     public async Task<bool> AcceptsAsync(string user, string password) =>

@@ -37,12 +37,13 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
 
     public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
 
-    /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential.</summary>
+    /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential or RabbitMQ's hash in it.</summary>
     public Task<bool> AcceptsAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>
         {
             var credential = accounts.FindUser(user, mechanism) ?? DecoyFor(user);
-            return IsKeyOf(credential, mechanism.ClientKey(mechanism.SaltPassword(password, credential.Salt, credential.Iterations)));
+            return IsKeyOf(credential, mechanism.ClientKey(mechanism.SaltPassword(password, credential.Salt, credential.Iterations)))
+                || RabbitHashes.Fits(credential.RabbitHash, password);
         });
 
     public async Task<SaslStep> RespondAsync(string message)

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Server.Configuration;
 
@@ -49,6 +50,17 @@ internal static class ConfigSources
             }
 
             values.Add(new ConfigValue(assignment[..equals].Trim(), assignment[(equals + 1)..].Trim(), ConfigSource.StaticBroker, "--set"));
+        }
+
+        try
+        {
+            var hasAmqp = values.FindLast(value => value.Key == RabbitImage.ListenersKey)?.Value is { Length: > 0 };
+            values.InsertRange(0, RabbitImage.Find(environment, hasAmqp)?.Complete(values) ?? []);
+        }
+        catch (BrokerConfigurationException e)
+        {
+            fault = e.Message;
+            return null;
         }
 
         if (

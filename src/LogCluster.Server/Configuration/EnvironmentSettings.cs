@@ -115,7 +115,7 @@ internal static partial class EnvironmentSettings
     /// <c>LOGCLUSTER_UI_PORT_80_TCP</c> for logcluster-ui.
     /// </summary>
     /// <param name="words">The parts of the name after the prefix.</param>
-    private static bool IsServiceLink(string[] words, string value) =>
+    public static bool IsServiceLink(string[] words, string value) =>
         words switch
         {
             ["PORT"] or [.., "SERVICE", "HOST"] => true,

@@ -57,19 +57,29 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         if (address.Host.Length == 0 && AdmitsGuest(node))
             address = address with { Host = "127.0.0.1" };
         var log = node.LogOf(LogArea.Node);
-        HttpServer? server = null;
+        IAsyncDisposable? server = null;
         try
         {
-            server = new(
-                NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.AmqpManagementListener!) with
-                {
-                    Address = address,
-                },
-                Limits,
-                PageJson.Default
-            );
-            new ManagementPort(node, new([address.Host, .. config.ConsoleHosts])).Map(server.App);
-            var bound = (address with { Port = await server.StartAsync() }).ToString();
+            var endpoint = NodeLogin.EndpointOf(node.Authentication, ListenerKey, config.AmqpManagementListener!) with
+            {
+                Address = address,
+            };
+            var api = new ManagementPort(node, new([address.Host, .. config.ConsoleHosts]));
+            int port;
+            if (NodeConsole.TryShare(node, config, endpoint, api.Map) is { } console)
+            {
+                server = console;
+                port = await console.StartAsync();
+            }
+            else
+            {
+                var alone = new HttpServer(endpoint, Limits, PageJson.Default);
+                server = alone;
+                api.Map(alone.App);
+                port = await alone.StartAsync();
+            }
+
+            var bound = (address with { Port = port }).ToString();
             LogManagementStarted(log, bound);
             return server;
         }
@@ -86,7 +96,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     private static bool AdmitsGuest(BrokerNode node) =>
         !node.Authentication.HasUsers && node.Addresses.All(listener => node.Authentication.AdmitsStrangers(listener.Name));
 
-    private void Map(WebApplication app)
+    private void Map(IApplicationBuilder app)
     {
         app.Use((context, next) => RefusalOf(context.Request) is { } refusal ? WriteAsync(context, refusal) : next(context));
         app.Use((context, next) => HttpCaller.UseBasicLoginAsync(context, next, Realm));
@@ -103,7 +113,11 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     {
         var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         if (!target.StartsWith(Root, StringComparison.Ordinal))
-            return ManagementResponse.Error(404, "not_found", "This port serves only /api/. LogCluster's console shows the queues.");
+            return ManagementResponse.Error(
+                404,
+                "not_found",
+                $"This port serves only /api/. See {NodeConsole.ListenerKey} for the console."
+            );
         var caller = HttpCaller.Of(context);
         if (caller.Principal == Principal.Anonymous && !(AdmitsGuest(node) && context.Request.Headers.Authorization == GuestLogin))
         {
@@ -138,6 +152,8 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
         async Task<ReadOnlyMemory<byte>> ReadBodyAsync()
         {
+            // The console, which may share the port, has a lower limit.
+            context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = Limits.BodyBytesMax;
             var reader = context.Request.BodyReader;
             var start = (await reader.ReadAtLeastAsync(SmallBodyBytes, context.RequestAborted)).Buffer;
             var isSmall = start.Length < SmallBodyBytes;

@@ -73,6 +73,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
     {
         if (Kind == LoginKind.None)
             return AccessTo(_listeners[0], login: null);
+        await _node.CompletePasswordAsync(caller, password);
         var faults = new List<IOException>();
         foreach (
             var access in _listeners.SelectMany(

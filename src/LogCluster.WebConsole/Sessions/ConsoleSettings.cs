@@ -6,6 +6,9 @@ namespace LogCluster.WebConsole.Sessions;
 /// <param name="Hosts">The names that browsers may use, besides localhost and numeric addresses.</param>
 public sealed record ConsoleSettings(string Name, string Version, bool IsReadOnly, IReadOnlyList<string> Hosts)
 {
+    /// <summary>Browsers may use any name.</summary>
+    public bool ServesAnyHost { get; init; }
+
     /// <summary>The name of a cluster that has none. The start of its id is enough to tell it from others.</summary>
     public static string NameFor(string clusterId) => $"Cluster {clusterId[..Math.Min(clusterId.Length, 4)]}";
 }

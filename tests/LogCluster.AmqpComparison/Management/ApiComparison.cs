@@ -45,8 +45,19 @@ internal static class ApiComparison
             await File.WriteAllTextAsync(program, await http.GetStringAsync(new Uri(rabbit.Address, "cli/rabbitmqadmin")));
         await using ApiSteps model = new(rabbit, program),
             node = new(ours, program);
+        var agrees = await CompareAsync("management API", model.All, node.All);
+        File.Delete(program);
+        return agrees;
+    }
+
+    /// <summary>The same for the <see cref="UserSteps"/>, which need a node with logins.</summary>
+    public static Task<bool> RunUsersAsync(ApiPorts rabbit, ApiPorts ours) =>
+        CompareAsync("users and permissions", new UserSteps(rabbit).All, new UserSteps(ours).All);
+
+    private static async Task<bool> CompareAsync(string subject, List<ApiStep> model, List<ApiStep> node)
+    {
         var (count, differing) = (0, 0);
-        foreach (var (theirs, own) in model.All.Zip(node.All))
+        foreach (var (theirs, own) in model.Zip(node))
         {
             var (expected, actual) = ("", "");
 
@@ -65,8 +76,7 @@ internal static class ApiComparison
                 Console.WriteLine($"{theirs.Name}\n  RabbitMQ:   {expected}\n  LogCluster: {actual}");
         }
 
-        File.Delete(program);
-        Console.WriteLine($"management API: {count} calls, {differing} differ");
+        Console.WriteLine($"{subject}: {count} calls, {differing} differ");
         return differing == 0;
     }
 

@@ -63,6 +63,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
+        ("LogCluster.Broker.Tests/Amqp/PermissionTests.cs", ["amqp.virtual.host.notes"]),
         ("LogCluster.Broker.Tests/Amqp/QuorumQueueTests.cs", ["amqp.quorum.queue.behavior", "amqp.quorum.virtual.hosts"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpKeyTests.cs", ["amqp.server.product", "amqp.server.version"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpAdministrationTests.cs", ["amqp.queue.id"]),

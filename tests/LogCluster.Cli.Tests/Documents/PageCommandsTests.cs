@@ -22,10 +22,11 @@ public sealed partial class PageCommandsTests : IDisposable
         "tar xzf logcluster-VERSION-linux-x64.tar.gz",
         "logcluster-VERSION-linux-x64/bin/logcluster",
         "export PATH=\"$PWD/artifacts/server:$PWD/artifacts/logctl:$PATH\"",
-        // They need an engine for containers, where "make image-test" loads and runs both images.
+        // They need an engine for containers, where "make image-test" loads and runs the images.
         "docker load --input artifacts/image/logcluster-0.9.0-image-amd64.tar.xz",
         "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.9.0",
         "docker load --input artifacts/image/logcluster-8.4.0-compat-0.9.0-image-amd64.tar.xz",
+        "docker load --input artifacts/image/logcluster-4.2-rabbitmq-0.9.0-image-amd64.tar.xz",
     ];
 
     private static readonly string[] Clients = ["logctl", "kcat", "curl"];

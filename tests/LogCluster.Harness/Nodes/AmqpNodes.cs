@@ -6,6 +6,19 @@ public sealed record AmqpNodes(IBrokers Brokers, IReadOnlyList<BrokerProcess> No
     /// <summary>The ports of the management API.</summary>
     public int[] ApiPorts { get; private init; } = [];
 
+    /// <summary>One node that asks for logins, because it has these variables of RabbitMQ's image.</summary>
+    public static async Task<AmqpNodes> StartWithVariablesAsync(params string[] variables)
+    {
+        var (port, apiPort) = (Ports.Free(), Ports.Free());
+        var node = BrokerProcess.CreateThrough(
+            ["env", .. variables],
+            $"amqp.listeners=PLAINTEXT://127.0.0.1:{port}",
+            $"amqp.management.listener=127.0.0.1:{apiPort}"
+        );
+        await node.StartAgainAsync();
+        return new(node, [node], [port]) { ApiPorts = [apiPort] };
+    }
+
     public static async Task<AmqpNodes> StartAsync(int count, params string[] settings)
     {
         int[] ports = [.. Enumerable.Range(0, count).Select(_ => Ports.Free())];

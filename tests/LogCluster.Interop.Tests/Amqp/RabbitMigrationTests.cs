@@ -114,6 +114,20 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         Assert.Null(await old.GetAsync("orders"));
     }
 
+    [Fact]
+    public async Task The_quorum_queues_of_RabbitMQ_4_3_move_only_to_a_target_with_their_rules()
+    {
+        await using var first = await AmqpNodes.StartAsync(1, "amqp.quorum.queue.behavior=4.3");
+        await using var second = await AmqpNodes.StartAsync(1);
+        using Side from = new(first.AmqpPorts[0], first.ApiPorts[0]),
+            to = new(second.AmqpPorts[0], second.ApiPorts[0]);
+        await from.Api.ExpectAsync(204, "POST definitions", Definitions);
+        Assert.Contains("set amqp.quorum.queue.behavior=4.3", (await Migrate(from, to, "--execute").TryAsync()).Errors);
+        Assert.Equal("/", await to.Api.ReadAsync("vhosts", "name"));
+        await from.Api.ExpectAsync(204, "DELETE queues/shop/bills");
+        await Migrate(from, to).RunAsync();
+    }
+
     [RabbitFact]
     [Trait("Category", "Long")]
     public async Task A_RabbitMQ_with_100000_messages_moves_while_its_applications_run_and_moves_back()

@@ -46,6 +46,8 @@ internal static class MigrateRabbitCommand
                 );
             if (plan.Remarks.Exists(remark => remark.IsObstacle) && !context.Get(skips))
                 throw new AdminException("Nothing was changed. Use --skip-unserved to move everything else.");
+            if (!context.Get(definitionsOnly))
+                await plan.CheckMoveAsync(source, target, selected, context.Cancellation);
             if (!context.Get(execute))
             {
                 using (var rows = context.List("No queues.", "vhost", "queue", "messages", "consumers"))

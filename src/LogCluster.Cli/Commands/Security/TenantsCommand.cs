@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin;
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
@@ -79,6 +80,7 @@ internal static class TenantsCommand
             await context.Admin.Acls.AddAsync(AclsOf(tenant));
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
             await AddDefaultLimitsAsync(context.Admin, tenant, given: rates.ConvertAll(rate => rate.Key));
+            await AddVirtualHostAsync(context.Admin, tenant);
             await creation.ApplyAsync(plan, password);
             using var rows = context.Rows("tenant", "prefix", "password");
             rows.Write(tenant, Tenants.PrefixOf(tenant), context.Get(source.Generated) ? password : null);
@@ -126,6 +128,35 @@ internal static class TenantsCommand
             await CommandContext.Errors.WriteLineAsync(
                 "Note: this cluster cannot limit the partitions, groups, offsets and producers of a tenant, so it has no such limits."
             );
+        }
+    }
+
+    /// <summary>Its prefix is that of the virtual host of its name. A cluster without AMQP gets no such setting.</summary>
+    private static async Task AddVirtualHostAsync(AdminClient admin, string tenant)
+    {
+        const string HostsKey = "amqp.virtual.hosts";
+        const string ListenersKey = "amqp.listeners";
+        const sbyte FromFile = 4;
+        foreach (var broker in (await admin.Cluster.DescribeAsync([])).Brokers.Keys)
+        {
+            var settings = await admin.Configs.DescribeAsync(
+                ResourceName.Broker(new(broker)),
+                withDocumentation: false,
+                HostsKey,
+                ListenersKey
+            );
+            if (!settings.Exists(setting => setting is { Name: ListenersKey, Value.Length: > 0 }))
+                continue;
+            var hosts = settings.Single(setting => setting.Name == HostsKey);
+            var names = (hosts.Value ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+            // The controller appends in one step, but knows nothing of a list in the files of the nodes.
+            ConfigChange change =
+                hosts.ConfigSource == FromFile
+                    ? new(HostsKey, ConfigChange.SetOperation, string.Join(',', names.Append(tenant)))
+                    : new(HostsKey, ConfigChange.AppendOperation, tenant);
+            if (!names.Contains(tenant, StringComparer.Ordinal))
+                await admin.Configs.ApplyAsync(ResourceName.Find("broker", "")!, [change], validateOnly: false);
+            return;
         }
     }
 

@@ -1,0 +1,172 @@
+using LogCluster.Amqp.Connections;
+using LogCluster.Core.Security;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>
+/// Foresees which entries of the definitions in a call an import would refuse, with the checks of the import itself. It changes nothing.
+/// </summary>
+/// <param name="host">Null for all virtual hosts, which each entry then names.</param>
+internal sealed class DefinitionCheck(ApiCall call, string? host)
+{
+    /// <summary>Each refusal costs far more than the few bytes of its entry.</summary>
+    private const int RefusalsMax = 10_000;
+
+    private readonly List<DefinitionRefusal> _refusals = [];
+
+    /// <summary>The virtual hosts that the import will add.</summary>
+    private readonly HashSet<string> _hosts = new(StringComparer.Ordinal);
+
+    /// <summary>A node without logins is what RabbitMQ is with its default user, so that one needs no import.</summary>
+    public static bool HasOnlyGuest(ApiCall call) => !call.Node.Runtime.Authentication.HasUsers && call.Rights.IsUnlimited;
+
+    /// <summary>In the order of the import. Throws <see cref="AmqpException"/> if they are too many.</summary>
+    public List<DefinitionRefusal> Run()
+    {
+        if (host is null)
+            Each("vhosts", entry =>
+            {
+                new HostCalls(call).Check(entry.Name("name"), entry);
+                _hosts.Add(entry.Name("name"));
+            });
+        Each("parameters", entry =>
+            throw AmqpException.Precondition(
+                $"LogCluster has no {entry.Name("component")}, which the parameter '{entry.Name("name")}' is for"
+            )
+        );
+        Each("policies", entry => new PolicyCalls(call).Checked(ExistingHostOf(entry), entry.Name("name"), entry));
+        CheckDeclarations();
+        if (host is null)
+            CheckUsers();
+        EachInHost("moves", asAdministrator: false, CheckMove);
+        return _refusals;
+    }
+
+    private void CheckDeclarations()
+    {
+        Dictionary<string, Dictionary<string, ExchangeRequest>> exchanges = new(StringComparer.Ordinal);
+        Dictionary<string, HashSet<string>> queues = new(StringComparer.Ordinal);
+        EachInHost("exchanges", asAdministrator: true, (session, entry) =>
+        {
+            var request = entry.AsExchange(entry.Name("name"));
+            new ExchangeOperations(session).Check(request);
+            Of(exchanges, session)[request.Name] = request;
+        });
+        EachInHost("queues", asAdministrator: true, (session, entry) =>
+        {
+            new QueueOperations(session).Check(entry.AsQueue(entry.Name("name")));
+            Of(queues, session).Add(entry.Name("name"));
+        });
+        EachInHost("bindings", asAdministrator: true, (session, entry) =>
+            new ExchangeOperations(session).Check(
+                DefinitionCalls.BindingIn(session.VirtualHost, entry),
+                Of(exchanges, session),
+                Of(queues, session)
+            )
+        );
+
+        static T Of<T>(Dictionary<string, T> byHost, ClientSession session)
+            where T : new() => byHost.TryGetValue(session.VirtualHost, out var known) ? known : byHost[session.VirtualHost] = new();
+    }
+
+    private void CheckUsers()
+    {
+        Dictionary<string, bool> isTaken = new(StringComparer.Ordinal);
+        HashSet<(string Host, string User)> limitedByKey = [];
+        Each("users", entry =>
+        {
+            var user = entry.Name("name");
+            isTaken[user] = false;
+            CheckUser(user, entry);
+            isTaken[user] = true;
+        });
+        Each("topic_permissions", entry =>
+        {
+            if (entry.Text("write") == ".*" && entry.Text("read") == ".*")
+                return;
+            limitedByKey.Add((entry.Name("vhost"), entry.Name("user")));
+            throw AmqpException.Precondition("LogCluster has no permissions by routing key");
+        });
+        Each("permissions", entry =>
+        {
+            var (virtualHost, user) = (ExistingHostOf(entry), entry.Name("user"));
+            if (limitedByKey.Contains((virtualHost, user)))
+                throw AmqpException.Precondition("it would allow more than it does with its permissions by routing key");
+            if (IsOpenGuest(user) && PermissionCalls.IsFull(entry))
+                return;
+            new PermissionCalls(call).Check(virtualHost, user, entry);
+            if (!isTaken.GetValueOrDefault(user, call.Users.Exists(user)))
+                throw PermissionCalls.NoSuchPair;
+        });
+    }
+
+    private void CheckUser(string user, JsonInput entry)
+    {
+        if (IsOpenGuest(user) && RabbitHashes.Fits(UserCalls.HashIn(entry) ?? [], user))
+            return;
+        // Two systems may have given one name to different people. Only the operator's own file decides that they are the same.
+        if (new UserCalls(call).Check(user, entry) is not null && call.Users.IsForeign(user) && call.Request.Caller != AmqpAccess.Installer)
+            throw AmqpException.Precondition($"'{user}' is a user of Kafka's protocol, whose password and rights no import takes over");
+    }
+
+    /// <summary>
+    /// Our own section: the queues that <c>logctl migrate rabbitmq</c> will fill, directly or through an exchange of its own.
+    /// </summary>
+    private static void CheckMove(ClientSession session, JsonInput entry)
+    {
+        var (queue, detour) = (entry.Name("name"), entry.Text("exchange"));
+        session.FindDirectTarget(queue);
+        session.FindQueue(queue, AclOperation.Write);
+        new ExchangeOperations(session).Check(new(detour, "fanout", Durable: true, AutoDelete: true, Internal: false, Arguments: default));
+        session.FindExchange(detour, AclOperation.Read);
+        session.FindExchange(detour, AclOperation.Write);
+    }
+
+    private bool IsOpenGuest(string user) => user == Handshake.Guest && HasOnlyGuest(call);
+
+    private string ExistingHostOf(JsonInput entry) =>
+        (host ?? entry.Name("vhost")) is var name && _hosts.Contains(name) ? name : call.Existing(name);
+
+    private void Each(string section, Action<JsonInput> check)
+    {
+        foreach (var (index, entry) in call.Body.Items(section).Index())
+            Try(section, [index], () => check(entry));
+    }
+
+    private void EachInHost(string section, bool asAdministrator, Action<ClientSession, JsonInput> check)
+    {
+        List<(string Host, int Index, JsonInput Entry)> entries = [];
+        foreach (var (index, entry) in call.Body.Items(section).Index())
+            Try(section, [index], () => entries.Add((ExistingHostOf(entry), index, entry)));
+        foreach (var ofHost in entries.GroupBy(one => one.Host, StringComparer.Ordinal))
+            Try(section, ofHost.Select(one => one.Index), () => call.Inspect(ofHost.Key, asAdministrator, session =>
+                {
+                    foreach (var (_, index, entry) in ofHost)
+                        Try(section, [index], () => check(session, entry));
+                }));
+    }
+
+    private void Try(string section, IEnumerable<int> indexes, Action check)
+    {
+        try
+        {
+            check();
+        }
+        catch (AmqpException e) when (_refusals.Count <= RefusalsMax)
+        {
+            _refusals.AddRange(indexes.Select(index => new DefinitionRefusal(section, index, e)));
+        }
+
+        if (_refusals.Count > RefusalsMax)
+            throw AmqpException.Precondition(
+                $"more than {RefusalsMax} entries cannot be imported; the first because {_refusals[0].Cause.Message}"
+            );
+    }
+}
+
+/// <summary>An entry that no import would take.</summary>
+internal sealed record DefinitionRefusal(string Section, int Index, AmqpException Cause);

@@ -1,0 +1,113 @@
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Settings;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>The definitions and the default user with which a node starts, as RabbitMQ does. Each start repeats it.</summary>
+/// <param name="Definitions">The files, each with the setting and the path that an error names.</param>
+/// <param name="User">Null for none.</param>
+public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> Definitions, DefaultUser? User)
+{
+    private static readonly ResourceType[] OfKafka = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
+
+    /// <summary>
+    /// Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and <see cref="IOException"/> while other nodes are
+    /// missing.
+    /// </summary>
+    internal async Task RunAsync(Gateway gateway)
+    {
+        var call = new ApiCall(gateway, new(AmqpAccess.Installer, "POST", "definitions"));
+        var origin = User?.Origin;
+        try
+        {
+            var hadUsers = HasUsers(call);
+            if (User is not null)
+                RequireLogins(call, User);
+            foreach (var file in Definitions)
+            {
+                origin = file.Origin;
+                await ImportAsync(
+                    new(gateway, call.Request with { ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(file.Json) })
+                    {
+                        AdmitsGuest = User?.OwnsCluster == true,
+                    }
+                );
+            }
+
+            origin = User?.Origin;
+            // A default user that somebody has deleted must not come back.
+            if (User is not null && !call.Users.Exists(User.Name) && !(User.IsImplied ? HasUsers(call) : hadUsers))
+                await AddAsync(call, User);
+        }
+        catch (AmqpException e) when (ManagementResponse.Of(e).Status < 500)
+        {
+            throw new BrokerConfigurationException($"{origin} cannot be used: {e.Message}.");
+        }
+        catch (AmqpException e)
+        {
+            throw new IOException(e.Message, e);
+        }
+    }
+
+    private static bool HasUsers(ApiCall call) =>
+        call.Users.Names.Any(user => call.Users.HashOf(user) is not null || call.Users.GrantsOf(user) is [_, ..]);
+
+    private static void RequireLogins(ApiCall call, DefaultUser user)
+    {
+        call.Users.RequireChange(user.Name);
+        var open = call.Node.Config.AmqpListeners.FirstOrDefault(listener =>
+            call.Node.Runtime.Authentication.AdmitsStrangers(listener.Split("://")[0].ToUpperInvariant())
+        );
+        if (open is not null)
+            throw AmqpException.Precondition($"guest would still get in at {open}, which asks for no login");
+    }
+
+    private static async Task ImportAsync(ApiCall call)
+    {
+        // Release 0.9.0 would give the owner of these bindings no rights.
+        if (call.Node.Authorizer.Policy is not null && call.Node.Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel)
+            throw AmqpException.Precondition("the upgrade of the cluster is not finalized");
+        await call.ReadBodyAsync();
+        await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
+        await new DefinitionCalls(call, host: null).ImportAsync();
+    }
+
+    /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
+    private static async Task AddAsync(ApiCall call, DefaultUser user)
+    {
+        await new UserCalls(call).SetTagsAsync(user.Name, [AmqpAccess.Administrator], dropsPermissions: false);
+        await new PermissionCalls(call).GrantAllAsync(user.VirtualHost, user.Name);
+        var all = UserDirectory.Allow(user.Name, AclOperation.All, Acl.Wildcard);
+        if (user.OwnsCluster)
+            await call.Users.ReplaceAsync(
+                [],
+                [
+                    .. OfKafka.Select(type => all with { Type = type }),
+                    all with
+                    {
+                        Type = ResourceType.Cluster,
+                        Name = Resource.Cluster.Name,
+                    },
+                ]
+            );
+        await call.Users.SetPasswordAsync(user.Name, RabbitHashes.Of(user.Password), user.Password);
+    }
+}
+
+/// <summary>The first user of a cluster: an administrator with all permissions in one virtual host.</summary>
+/// <param name="Origin">The setting that an error names.</param>
+public sealed record DefaultUser(string Name, string Password, string VirtualHost, string Origin)
+{
+    /// <summary>No setting names it, so the users of the definitions replace it.</summary>
+    public bool IsImplied { get; init; }
+
+    /// <summary>It also gets all rights of Kafka's protocol, because no other user could grant them.</summary>
+    public bool OwnsCluster { get; init; }
+
+    public override string ToString() => Name;
+}

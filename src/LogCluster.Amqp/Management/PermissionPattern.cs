@@ -1,0 +1,121 @@
+using System.Text.RegularExpressions;
+using LogCluster.QueueService.Messages;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>
+/// Turns a regular expression of RabbitMQ's permissions into the names and prefixes that match exactly the same, and back. RabbitMQ
+/// searches a pattern anywhere in a name, so only one that is anchored at the start has such a form.
+/// </summary>
+internal sealed class PermissionPattern
+{
+    private const int LengthMax = 2_000;
+    private const int AlternativesMax = 100;
+
+    // These stand for ^, $ and .* in an alternative. A pattern has no control characters of its own.
+    private const char Start = '\u0001';
+    private const char End = '\u0002';
+    private const char Anything = '\u0003';
+
+    private readonly string _text;
+    private int _at;
+
+    private PermissionPattern(string text) => _text = text;
+
+    private AmqpException Refusal =>
+        AmqpException.Precondition(
+            $"ACLs cannot express the pattern '{_text}'; use .* or up to {AlternativesMax} names and prefixes, as in ^(orders|shop\\..*)$"
+        );
+
+    /// <summary>Throws <see cref="AmqpException"/> for a pattern without such a form.</summary>
+    public static HashSet<NameRange> Parse(string text)
+    {
+        if (text.Length > LengthMax || text.Any(char.IsControl))
+            throw AmqpException.Precondition($"a pattern has at most {LengthMax} characters, and no control characters");
+        // No queue or exchange has an empty name.
+        var pattern = new PermissionPattern(
+            text switch
+            {
+                "" => "^$",
+                ".+" or "^.+" or "^.+$" => ".*",
+                _ => text,
+            }
+        );
+        var alternatives = pattern.ReadAlternatives();
+        return pattern._at == pattern._text.Length
+            ? [.. alternatives.Select(pattern.RangeOf).Where(range => range is not { Text: "", IsPrefix: false })]
+            : throw pattern.Refusal;
+    }
+
+    public static string TextOf(IReadOnlySet<NameRange> ranges) =>
+        ranges.Contains(NameRange.All) ? ".*"
+        : ranges.Count == 0 ? "^$"
+        : string.Join(
+            '|',
+            ranges.Select(range => $"^{Regex.Escape(range.Text)}{(range.IsPrefix ? ".*" : "$")}").Order(StringComparer.Ordinal)
+        );
+
+    private NameRange RangeOf(string alternative)
+    {
+        var rest = alternative.TrimStart(Start).TrimEnd(End);
+        var name = rest.TrimEnd(Anything);
+        var beginsAtStart = alternative.StartsWith(Start) || (name.Length == 0 && rest.Length > 0);
+        return beginsAtStart && !name.Any(char.IsControl) ? new(name, IsPrefix: rest != name || !alternative.EndsWith(End)) : throw Refusal;
+    }
+
+    private List<string> ReadAlternatives()
+    {
+        var all = ReadSequence();
+        while (all.Count <= AlternativesMax && Take("|"))
+            all.AddRange(ReadSequence());
+        return all.Count <= AlternativesMax ? all : throw Refusal;
+    }
+
+    private List<string> ReadSequence()
+    {
+        List<string> heads = [""];
+        while (_at < _text.Length && _text[_at] is not ('|' or ')'))
+        {
+            var tails = Take("(") ? ReadGroup() : [$"{ReadSymbol()}"];
+            heads = heads.Count * tails.Count <= AlternativesMax ? [.. heads.SelectMany(_ => tails, string.Concat)] : throw Refusal;
+        }
+
+        return heads;
+    }
+
+    private List<string> ReadGroup()
+    {
+        _ = Take("?:");
+        var inner = ReadAlternatives();
+        if (!Take(")"))
+            throw Refusal;
+        return Take("?") ? [.. inner, ""] : inner;
+    }
+
+    private char ReadSymbol()
+    {
+        if (Take(".*"))
+            return Anything;
+        return _text[_at++] switch
+        {
+            '^' => Start,
+            '$' => End,
+            '\\' when _at < _text.Length && char.IsAscii(_text[_at]) && !char.IsLetterOrDigit(_text[_at]) => _text[_at++],
+            '\\' or '.' or '*' or '+' or '?' or '[' or '{' => throw Refusal,
+            var letter => letter,
+        };
+    }
+
+    private bool Take(string expected)
+    {
+        var isNext = _text.AsSpan(_at).StartsWith(expected, StringComparison.Ordinal);
+        _at += isNext ? expected.Length : 0;
+        return isNext;
+    }
+}
+
+/// <summary>One name, or all names that begin with a text.</summary>
+internal readonly record struct NameRange(string Text, bool IsPrefix)
+{
+    public static NameRange All => new("", IsPrefix: true);
+}

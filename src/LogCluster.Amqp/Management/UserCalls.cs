@@ -1,0 +1,131 @@
+using System.Buffers.Text;
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Connections;
+using LogCluster.Core.Security;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>Users with their passwords and tags. Each is a SCRAM user of the cluster, and a tag is an ACL.</summary>
+internal sealed class UserCalls(ApiCall call)
+{
+    private const int TagsMax = 32;
+    private const string Sha256 = "rabbit_password_hashing_sha256";
+
+    private static readonly string[] TagsOfApi = ["management", "policymaker", "monitoring", AmqpAccess.Administrator];
+
+    private UserDirectory Users => call.Users;
+
+    /// <summary>As in RabbitMQ, a user of this API needs one of its tags to call it. Kafka's users need none.</summary>
+    public void RequireTag()
+    {
+        if (
+            !call.Rights.IsUnlimited
+            && Users.HashOf(call.Request.Caller.Principal.Name) is not null
+            && !Array.Exists(TagsOfApi, call.Rights.HasTag)
+        )
+            throw new AmqpException(ReplyCode.AccessRefused, "Not management user");
+    }
+
+    public List<string> Visible()
+    {
+        Users.RequireReading();
+        return [.. Users.Names.Where(Users.MaySee)];
+    }
+
+    public ManagementResponse Read(string user) => call.One(IsVisible(user) ? RowOf(user) : null);
+
+    public bool IsVisible(string user)
+    {
+        Users.RequireReading();
+        return Users.Exists(user) && Users.MaySee(user);
+    }
+
+    /// <summary>A hash helps to guess a password, so only a caller who may replace that gets it.</summary>
+    public JsonObject RowOf(string user)
+    {
+        var row = new JsonObject { ["name"] = user };
+        if (Users.HashOf(user) is { } hash && Users.MayChange(user))
+        {
+            row["password_hash"] = Convert.ToBase64String(hash);
+            row["hashing_algorithm"] = RabbitHashes.AlgorithmOf(hash);
+        }
+
+        row["tags"] = Users.TagsOf(user).ToJson();
+        row["limits"] = new JsonObject();
+        return row;
+    }
+
+    /// <summary>Throws what <see cref="PutAsync"/> would. Returns the hash of the new password; null if that stays.</summary>
+    public byte[]? Check(string user, JsonInput json)
+    {
+        Users.RequireChange(user);
+        if (!json.Table("limits").Bytes.IsEmpty)
+            throw AmqpException.Precondition("a user has no limits; use its quotas instead");
+        if (json.Words("tags").Count > TagsMax)
+            throw AmqpException.Precondition($"a user has at most {TagsMax} tags");
+        if (call.Node.Runtime.Authentication.HasPlainUser(user) && (json.Find("password") ?? json.Find("password_hash")) is not null)
+            throw AmqpException.Precondition($"the password of '{user}' is in the configuration of the node, and would still work");
+        var hash = HashIn(json);
+        return user == Handshake.Guest && !call.AdmitsGuest && !Users.Exists(user) && RabbitHashes.Fits(hash ?? [], user)
+            ? throw AmqpException.Precondition("RabbitMQ admits guest only on loopback, but here anybody could use its usual password")
+            : hash;
+    }
+
+    public async Task<ManagementResponse> PutAsync(string user, JsonInput json)
+    {
+        var (hash, isNew) = (Check(user, json), !Users.Exists(user));
+        // A new user inherits no permission of a former one. The password comes last, so no login meets such remains.
+        await SetTagsAsync(user, json.Words("tags"), dropsPermissions: isNew);
+        if (hash is not null || isNew)
+            await Users.SetPasswordAsync(
+                user,
+                hash ?? RabbitHashes.OfNoPassword(),
+                json.Text("password", "") is { Length: > 0 } clear ? clear : null
+            );
+        return ManagementResponse.Stored(isNew);
+    }
+
+    public Task SetTagsAsync(string user, List<string> tags, bool dropsPermissions) =>
+        Users.ReplaceAsync(
+            Users.GrantsOf(user).FindAll(acl => dropsPermissions || UserDirectory.IsTag(acl)),
+            tags.ConvertAll(tag => UserDirectory.Allow(user, AclOperation.Describe, AmqpAclNames.TagStart + tag))
+        );
+
+    /// <summary>Checks the rights for all before it deletes one.</summary>
+    public async Task<ManagementResponse> DeleteAsync(List<string> users)
+    {
+        users.ForEach(Users.RequireChange);
+        if (users.Find(call.Node.Runtime.Authentication.HasPlainUser) is { } configured)
+            throw AmqpException.Precondition($"the user '{configured}' is in the configuration of the node");
+        foreach (var user in users.FindAll(Users.Exists))
+        {
+            await Users.ReplaceAsync(Users.GrantsOf(user), []);
+            await Users.DeletePasswordAsync(user);
+        }
+
+        return ManagementResponse.Done;
+    }
+
+    /// <summary>Null if the user comes without a password. An empty one means that it logs in with none.</summary>
+    public static byte[]? HashIn(JsonInput json)
+    {
+        if (json.Find("password") is not null)
+            return json.Find("password_hash") is not null ? throw AmqpException.Precondition("give either password or password_hash")
+                : json.Text("password") is { Length: > 0 } password ? RabbitHashes.Of(password)
+                : RabbitHashes.OfNoPassword();
+        if (json.Find("password_hash") is null)
+            return null;
+        var text = json.Text("password_hash");
+        var hash =
+            text.Length == 0 ? RabbitHashes.OfNoPassword()
+            : Base64.IsValid(text) ? Convert.FromBase64String(text)
+            : [];
+        return text.Length == 0 || RabbitHashes.AlgorithmOf(hash) == json.Text("hashing_algorithm", Sha256)
+            ? hash
+            : throw AmqpException.Precondition($"password_hash must be in Base64, and of {Sha256} or rabbit_password_hashing_sha512");
+    }
+}

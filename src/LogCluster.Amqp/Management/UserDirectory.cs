@@ -1,0 +1,250 @@
+using System.Security.Cryptography;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
+using LogCluster.Security.Sasl;
+
+namespace LogCluster.Amqp.Management;
+
+/// <summary>
+/// The SCRAM users and the ACLs of the cluster, as one call of the API reads and changes them. The tag administrator is no right on the
+/// cluster, so the node makes each change in its own name, after <see cref="RequireChange(string)"/>. A change completes when this node has
+/// it.
+/// </summary>
+internal sealed class UserDirectory(ApiCall call)
+{
+    private const int SaltBytes = 32;
+
+    private (AclImage Of, ILookup<string, Acl> Acls)? _byPrincipal;
+
+    /// <summary>Why this cluster could not hold a user to its password and permissions, as a clause; null if it can.</summary>
+    public string? Obstacle =>
+        !call.Node.Runtime.Authentication.HasScram ? "no listener asks for a login with SCRAM"
+        : call.Node.Authorizer.Policy is not { AllowsWithoutAcl: false }
+            ? "only authorizer.class.name, without allow.everyone.if.no.acl.found, holds a user to its permissions"
+        : Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel ? "the upgrade of the cluster is not finalized"
+        : null;
+
+    /// <summary>The users with a password in the metadata.</summary>
+    public IEnumerable<string> Names => Image.Credentials.Users.Keys;
+
+    /// <summary>The caller has the right of Kafka's protocol to change any user.</summary>
+    private bool MayChangeAll => call.Request.Caller == AmqpAccess.Installer || call.Rights.Allows(AclOperation.Alter, Resource.Cluster);
+
+    private MetadataImage Image => call.Node.Image;
+
+    public static Acl Allow(string user, AclOperation operation, string name, bool isPrefix = false) =>
+        new(
+            ResourceType.Topic,
+            name,
+            isPrefix ? PatternType.Prefixed : PatternType.Literal,
+            $"{Principal.User(user)}",
+            Acl.Wildcard,
+            operation,
+            PermissionType.Allow
+        );
+
+    public static bool IsTag(Acl acl) => acl.Name.StartsWith(AmqpAclNames.TagStart, StringComparison.Ordinal);
+
+    public bool Exists(string user) => Image.Credentials.Users.ContainsKey(user) || call.Node.Runtime.Authentication.HasPlainUser(user);
+
+    /// <summary>Null unless this API has set all passwords of the user.</summary>
+    public byte[]? HashOf(string user) =>
+        Image.Credentials.Users.GetValueOrDefault(user)?.Values.ToList() is [var first, ..] all
+        && all.TrueForAll(one => one.RabbitHash is [_, ..])
+            ? first.RabbitHash
+            : null;
+
+    /// <summary>Its permissions and tags. A denial is none of them, so it outlasts each change.</summary>
+    public List<Acl> GrantsOf(string user) => [.. AclsOf(user).Where(IsGrant)];
+
+    public List<Acl> AllGrants => [.. Image.Acls.ById.Values.Where(IsGrant)];
+
+    public List<string> TagsOf(string user) =>
+        [
+            .. GrantsOf(user)
+                .Where(IsTag)
+                .Select(acl => acl.Name[AmqpAclNames.TagStart.Length..])
+                .Distinct(StringComparer.Ordinal)
+                .Order(StringComparer.Ordinal),
+        ];
+
+    /// <summary>Its rights on topics open every queue, whatever its permissions are.</summary>
+    public bool IsBeyondPermissions(string user) =>
+        IsSuperUser(user)
+        || AclsOf(user)
+            .Any(acl =>
+                acl is { Type: ResourceType.Topic, Name: Acl.Wildcard, Permission: PermissionType.Allow }
+                && (acl.Covers(AclOperation.Read) || acl.Covers(AclOperation.Write))
+            );
+
+    /// <summary>The tag administrator shows only the users of this API.</summary>
+    public bool MaySee(string user) =>
+        HashOf(user) is not null || call.Rights.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
+
+    /// <summary>Kafka's protocol knows this name, and this API has not set its password.</summary>
+    public bool IsForeign(string user) => HashOf(user) is null && BelongsToKafka(user);
+
+    /// <summary>A caller with a denial could escape it as another user.</summary>
+    public bool MayChange(string user) =>
+        MayChangeAll
+        || (
+            call.IsAdministrator
+            && !BelongsToKafka(user)
+            && !AclsOf(call.Request.Caller.Principal.Name).Any(acl => acl.Permission != PermissionType.Allow)
+        );
+
+    /// <summary>Throws <see cref="AmqpException"/> unless the caller may read users and permissions.</summary>
+    public void RequireReading()
+    {
+        if (!call.IsAdministrator)
+            call.Rights.RequireOnCluster("users", AclOperation.Describe);
+    }
+
+    /// <summary>The same for a change of this user, which the cluster must also be able to enforce.</summary>
+    public void RequireChange(string user)
+    {
+        if (!MayChange(user))
+            call.Rights.RequireOnCluster(
+                call.IsAdministrator ? $"user '{user}', which the tag administrator does not reach," : "users",
+                AclOperation.Alter
+            );
+        if (Obstacle is { } obstacle)
+            throw AmqpException.Precondition($"users and permissions cannot be set, because {obstacle}");
+        // In ACLs these stand for all users, and for all strangers.
+        if (user is "" or Acl.Wildcard || user == Principal.Anonymous.Name)
+            throw AmqpException.Precondition($"no user can have the name '{user}'");
+    }
+
+    /// <summary>Makes the second list of the first. It adds before it deletes, so a right that both have is never missing.</summary>
+    public async Task ReplaceAsync(List<Acl> present, List<Acl> wanted)
+    {
+        var (added, deleted) = (wanted.Except(present).ToList(), present.Except(wanted).ToList());
+        if (added is [_, ..])
+        {
+            var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = added.ConvertAll(acl => acl.ToCreation()) });
+            response.Results.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
+            added.ForEach(acl => call.Rights.Audit($"added the ACL: {acl}"));
+        }
+
+        if (deleted is [_, ..])
+        {
+            var response = await call.Node.Controller.DeleteAclsAsync(
+                new() { Filters = deleted.ConvertAll(acl => AclFilter.Exactly(acl).ToDeletion()) }
+            );
+            response.FilterResults.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
+            deleted.ForEach(acl => call.Rights.Audit($"deleted the ACL: {acl}"));
+        }
+
+        await call.UntilAsync(() =>
+            Task.FromResult(Image.Acls.ById.Values.ToHashSet() is var all && all.IsSupersetOf(added) && !all.Overlaps(deleted))
+        );
+    }
+
+    /// <summary>Creates the user if necessary.</summary>
+    /// <param name="password">Null if only its hash is known. SCRAM then gets a random secret.</param>
+    public async Task SetPasswordAsync(string user, byte[] hash, string? password)
+    {
+        var stale = ScramMechanism
+            .All.Where(mechanism => !hash.AsSpan().SequenceEqual(Image.Credentials.Find(user, mechanism)?.RabbitHash))
+            .ToList();
+        foreach (var mechanism in stale)
+            await SetAsync(CredentialOf(user, mechanism, hash, password));
+        if (stale is [_, ..])
+            call.Rights.Audit($"set the password of user/{user}");
+    }
+
+    /// <summary>Gives SCRAM the password of a user of whom only the hash was known. Any other password changes nothing.</summary>
+    public async Task CompletePasswordAsync(string user, string password)
+    {
+        foreach (var mechanism in ScramMechanism.All)
+        {
+            if (Image.Credentials.Find(user, mechanism) is not { } known || !RabbitHashes.Fits(known.RabbitHash, password))
+                continue;
+            var salted = mechanism.SaltPassword(password, known.Salt, known.Iterations);
+            if (CryptographicOperations.FixedTimeEquals(mechanism.Hash(mechanism.ClientKey(salted)), known.StoredKey))
+                continue;
+            var credential = CredentialOf(user, mechanism, known.RabbitHash, password);
+            credential.RequiresSameHash = true;
+            await SetAsync(credential);
+            await call.SpreadMetadataAsync();
+            call.Rights.Audit($"derived the {mechanism.Name} password of user/{user}");
+        }
+    }
+
+    /// <summary>Also closes its connections.</summary>
+    public async Task DeletePasswordAsync(string user)
+    {
+        foreach (var mechanism in ScramMechanism.All)
+            await AlterAsync(new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }] });
+        await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Users.ContainsKey(user)));
+        call.Rights.Audit($"deleted user/{user}");
+    }
+
+    private static bool IsGrant(Acl acl) => AmqpAclNames.Includes(acl) && acl.Permission == PermissionType.Allow;
+
+    private static AlterUserScramCredentialsRequest.ScramCredentialUpsertion CredentialOf(
+        string user,
+        ScramMechanism mechanism,
+        byte[] hash,
+        string? password
+    )
+    {
+        var salt = RabbitHashes.RandomBytes(SaltBytes);
+        return new()
+        {
+            Name = user,
+            Mechanism = mechanism.Code,
+            Iterations = ScramCredential.IterationsMin,
+            Salt = salt,
+            SaltedPassword = password is null
+                ? RabbitHashes.RandomBytes(mechanism.HashBytes)
+                : mechanism.SaltPassword(password, salt, ScramCredential.IterationsMin),
+            RabbitHash = hash,
+        };
+    }
+
+    private static void ThrowIfRefused(ErrorCode error, string? message)
+    {
+        if (error is not (ErrorCode.None or ErrorCode.ResourceNotFound))
+            throw AmqpException.Precondition($"the controller refuses the change: {message ?? $"{error}"}");
+    }
+
+    private async Task SetAsync(AlterUserScramCredentialsRequest.ScramCredentialUpsertion credential)
+    {
+        var before = Salt();
+        await AlterAsync(new() { Upsertions = [credential] });
+        // Other nodes may set the same user at the same time, so any new value ends the wait.
+        await call.UntilAsync(() => Task.FromResult(!Salt().AsSpan().SequenceEqual(before)));
+
+        byte[]? Salt() => Image.Credentials.Find(credential.Name, ScramMechanism.Find(credential.Mechanism)!)?.Salt;
+    }
+
+    private async Task AlterAsync(AlterUserScramCredentialsRequest request) =>
+        (await call.Node.Controller.AlterCredentialsAsync(request)).Results.ForEach(result =>
+            ThrowIfRefused(result.ErrorCode, result.ErrorMessage)
+        );
+
+    /// <summary>A name may have rights without a password, for a certificate or a token. A password for it would take them over.</summary>
+    private bool BelongsToKafka(string user) =>
+        IsSuperUser(user)
+        || call.Node.Runtime.Authentication.HasPlainUser(user)
+        || (Exists(user) && HashOf(user) is null)
+        || !AclsOf(user).All(AmqpAclNames.Includes)
+        || Image.Credentials.Tokens.Values.Any(token => token.Owner == $"{Principal.User(user)}");
+
+    private bool IsSuperUser(string user) => call.Node.Authorizer.Policy?.SuperUsers.Contains(Principal.User(user)) == true;
+
+    private IEnumerable<Acl> AclsOf(string user)
+    {
+        var acls = Image.Acls;
+        if (_byPrincipal?.Of != acls)
+            _byPrincipal = (acls, acls.ById.Values.ToLookup(acl => acl.Principal, StringComparer.Ordinal));
+        return _byPrincipal!.Value.Acls[$"{Principal.User(user)}"];
+    }
+}

@@ -1,0 +1,29 @@
+using LogCluster.Core.Security;
+
+namespace LogCluster.Rules;
+
+/// <summary>
+/// The names under which ACLs for topics store RabbitMQ's permissions and tags. No topic can have a colon, so they reach none. Only a rule
+/// whose own name is of this kind counts for them: a rule for all topics, or for the prefix "a", does not.
+/// </summary>
+public static class AmqpAclNames
+{
+    /// <summary>The names of all queues and exchanges begin with it.</summary>
+    public const string Start = "amqp:";
+
+    public const string TagStart = "amqp-tag:";
+
+    public static bool Includes(Acl acl) =>
+        acl.Type == ResourceType.Topic
+        && acl.Name.StartsWith("amqp", StringComparison.Ordinal)
+        && acl.Name.Contains(':', StringComparison.Ordinal);
+
+    /// <summary>A queue or an exchange. With an empty name it is the prefix of the virtual host, which no other one shares.</summary>
+    public static string Of(string virtualHost, string name = "") => $"{Start}{Escape(virtualHost)}:{name}";
+
+    /// <summary>The prefix of the names that keep the patterns of a permission as they were written. They grant nothing.</summary>
+    public static string OfPatterns(string virtualHost) => $"amqp-pattern:{Escape(virtualHost)}:";
+
+    private static string Escape(string virtualHost) =>
+        virtualHost.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
+}

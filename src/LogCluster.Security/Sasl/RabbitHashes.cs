@@ -1,0 +1,40 @@
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Core.Security;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>A password as RabbitMQ stores it: four bytes of salt, and the SHA-256 or SHA-512 of salt and password.</summary>
+public static class RabbitHashes
+{
+    private const int SaltBytes = 4;
+
+    /// <summary>Hashes the password with a fresh salt.</summary>
+    public static byte[] Of(string password) => Of(ScramMechanism.Sha256, RandomBytes(SaltBytes), password);
+
+    /// <summary>A hash that fits no password.</summary>
+    public static byte[] OfNoPassword() => RandomBytes(SaltBytes + ScramMechanism.Sha256.HashBytes);
+
+    /// <summary>For salts, and for secrets that fit no password.</summary>
+    public static byte[] RandomBytes(int count)
+    {
+        OpenSsl.Require();
+        return RandomNumberGenerator.GetBytes(count);
+    }
+
+    /// <summary>RabbitMQ's name for the algorithm; null if the hash has the length of none that we check.</summary>
+    public static string? AlgorithmOf(byte[] hash) =>
+        MechanismOf(hash) is { } mechanism ? $"rabbit_password_hashing_sha{8 * mechanism.HashBytes}" : null;
+
+    /// <summary>As in RabbitMQ, an empty password fits no hash.</summary>
+    public static bool Fits(byte[] hash, string password) =>
+        password.Length > 0
+        && MechanismOf(hash) is { } mechanism
+        && CryptographicOperations.FixedTimeEquals(hash, Of(mechanism, hash[..SaltBytes], password));
+
+    private static ScramMechanism? MechanismOf(byte[] hash) =>
+        ScramMechanism.All.FirstOrDefault(mechanism => hash.Length == SaltBytes + mechanism.HashBytes);
+
+    private static byte[] Of(ScramMechanism mechanism, byte[] salt, string password) =>
+        [.. salt, .. mechanism.Hash([.. salt, .. Encoding.UTF8.GetBytes(password)])];
+}

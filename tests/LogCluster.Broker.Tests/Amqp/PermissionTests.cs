@@ -1,0 +1,288 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+using LogCluster.Amqp.Management;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Messages;
+using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Queues;
+using static LogCluster.Broker.Tests.Support.AclRequests;
+
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>
+/// RabbitMQ's permissions and tags. The users admin and shop log in with PLAIN, whose check needs no other thread. The user boss has the
+/// tag administrator, and nothing else.
+/// </summary>
+public sealed class PermissionTests : IDisposable
+{
+    private const string All = """{"configure":".*","write":".*","read":".*"}""";
+    private const string Password = """{"password":"secret","tags":""}""";
+
+    private readonly MessageBroker _node = new([
+        .. WithLogins.Where(setting => setting.Key != "sasl.enabled.mechanisms"),
+        ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
+        ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}"),
+        ("amqp.virtual.hosts", "/,bank,bank:old"),
+    ])
+    {
+        User = "admin",
+    };
+
+    public void Dispose() => _node.Dispose();
+
+    [Fact]
+    public void A_pattern_is_refused_or_matches_the_same_names_as_its_ACLs()
+    {
+        string[] parts = ["^", "^", "$", "a", "b", ".*", ".", "\\.", "|", "(", ")", "(?:", "?", "+", "*", "[ab]", "\\w"];
+        string[] letters = ["", "a", "b", "."];
+        var names = (from x in letters from y in letters from z in letters.Skip(1) select x + y + z).ToList();
+        var (random, takenCount) = (new Random(1), 0);
+        for (var i = 0; i < 20_000; i++)
+        {
+            var pattern = string.Concat(random.GetItems(parts, random.Next(1, 8)));
+            HashSet<NameRange> ranges = [];
+            if (Record.Exception(() => ranges = PermissionPattern.Parse(pattern)) is AmqpException)
+                continue;
+            takenCount++;
+            var regex = new Regex(pattern, RegexOptions.None, Wait.Patience);
+            foreach (var name in names)
+                Assert.True(
+                    regex.IsMatch(name)
+                        == ranges.Any(range => range.IsPrefix ? name.StartsWith(range.Text, StringComparison.Ordinal) : name == range.Text),
+                    $"{pattern} on {name}"
+                );
+        }
+
+        Assert.InRange(takenCount, 500, 10_000);
+    }
+
+    [Theory]
+    [InlineData(".*", 201)]
+    [InlineData("", 201)]
+    [InlineData("^orders", 201)]
+    [InlineData(@"^(amq\\.gen.*|amq\\.default)$", 201)]
+    [InlineData("orders", 400)]
+    [InlineData("^amq.gen", 400)]
+    [InlineData("^(?!secret).*", 400)]
+    public void A_pattern_comes_back_as_it_was_written(string pattern, int status)
+    {
+        var body = $$"""{"configure":"^$","write":".*","read":"{{pattern}}"}""";
+        Assert.Equal(status, Call("admin", "PUT permissions/bank/shop", body).Status);
+        var read = Call("admin", "GET permissions/bank/shop?columns=configure,write,read");
+        Assert.True(status == 400 ? read.Status == 404 : JsonNode.DeepEquals(JsonNode.Parse(body), read.Json));
+    }
+
+    [Theory]
+    [InlineData("/")]
+    [InlineData("bank")]
+    public void All_permissions_reach_no_other_virtual_host_and_no_topic(string host)
+    {
+        var topic = host == "/" ? "ledger" : "bank.ledger";
+        _node.Create(topic);
+        Expect(201, "admin", $"PUT permissions/{Uri.EscapeDataString(host)}/shop", All);
+        _node.Broker.Run(async () =>
+        {
+            var shop = await OpenAsync(host);
+            await shop.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+            await shop.DeclareAsync("jobs", new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = "parked" });
+            await shop.DeclareAsync("parked");
+            await shop.BindAsync("jobs", "later");
+            await shop.PublishAsync("later", "", "due", new() { ["headers"] = new Table { ["x-delay"] = 100 } });
+            await shop.ConsumeAsync("jobs");
+            shop.Reject(await shop.NextAsync(), requeue: false);
+            await shop.ConsumeAsync("parked");
+            Assert.Equal("due", (await shop.NextAsync())["body"]);
+
+            Assert.Equal(403, await shop.DeclareAsync("spy", new() { ["x-topic"] = topic }).RefusalAsync());
+            await (await _node.Broker.OpenAmqpAsync(new("admin", "p", host))).DeclareAsync("over", new() { ["x-topic"] = topic });
+            Assert.Equal(403, await (await OpenAsync(host)).GetAsync("over").RefusalAsync());
+            Assert.Equal(403, await (await OpenAsync(host)).PublishAsync("", "over", "forged").RefusalAsync());
+            foreach (var other in new[] { "/", "bank", "bank:old" }.Where(other => other != host))
+                Assert.Equal(530, await OpenAsync(other).RefusalAsync());
+        });
+        _node.As("shop", () =>
+            Assert.Equal(ErrorCode.TopicAuthorizationFailed, _node.TryProduce(topic, new TextRecord("k", "v")).ErrorCode)
+        );
+    }
+
+    [Fact]
+    public void Each_pattern_guards_what_it_does_in_RabbitMQ_and_a_denial_wins()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"^own\\.","write":"^own\\.","read":"^(own\\.a|open|shut)$"}""");
+        _node.Grant(Deny(AclOperation.Read, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
+        _node.Broker.Run(async () =>
+        {
+            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            await admin.DeclareAsync("open");
+            await admin.DeclareAsync("shut");
+            var shop = await OpenAsync("bank");
+            await shop.DeclareAsync("own.b");
+            Assert.Null(await shop.GetAsync("open"));
+            Func<AmqpChannel, Task>[] refused =
+            [
+                channel => channel.DeclareAsync("other"),
+                channel => channel.GetAsync("own.b"),
+                channel => channel.GetAsync("shut"),
+                channel => channel.CallAsync("queue.delete", "open"),
+                channel => channel.PublishAsync("", "own.b", "without amq.default"),
+            ];
+            foreach (var call in refused)
+                Assert.Equal(403, await call(await OpenAsync("bank")).RefusalAsync());
+        });
+    }
+
+    [Fact]
+    public void An_ACL_for_the_prefix_of_some_topics_is_no_permission_and_no_tag()
+    {
+        Expect(201, "admin", "PUT users/other", Password);
+        Expect(201, "admin", "PUT permissions/bank/other", All);
+        _node.Grant(Allow(AclOperation.All, Resource.Topic("amq"), "shop") with { Pattern = PatternType.Prefixed });
+        _node.Broker.Run(async () => Assert.Equal(530, await OpenAsync("bank").RefusalAsync()));
+        Expect(401, "shop", "PUT users/eve", Password);
+    }
+
+    [Fact]
+    public void An_administrator_has_nothing_over_the_users_of_Kafka()
+    {
+        AddBoss();
+        _node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "CN=billing"));
+        foreach (var user in new[] { "admin", "shop", "CN=billing" })
+        {
+            Expect(401, "boss", $"PUT users/{user}", Password);
+            Expect(401, "boss", $"PUT permissions/bank/{user}", All);
+        }
+
+        Expect(401, "boss", "DELETE users/shop");
+        Expect(400, "boss", "PUT users/*", Password);
+        Expect(400, "boss", "PUT users/ANONYMOUS", Password);
+        Expect(400, "boss", "PUT users/guest", """{"password":"guest"}""");
+        Expect(400, "admin", "POST definitions", """{"users":[{"name":"CN=billing","password":"secret"}]}""");
+        Expect(201, "boss", "PUT users/clerk", Password);
+        Expect(401, "clerk", "GET overview");
+        Expect(200, "boss", "GET overview");
+        Assert.NotNull(Call("boss", "GET users/clerk").Json!["password_hash"]);
+
+        _node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "clerk"));
+        Expect(401, "boss", "PUT users/clerk", Password);
+        Assert.Null(Call("boss", "GET users/clerk").Json!["password_hash"]);
+    }
+
+    /// <summary>The notes are the setting amqp.virtual.host.notes.</summary>
+    [Fact]
+    public void Permissions_and_notes_end_with_their_user_and_their_virtual_host()
+    {
+        AddBoss();
+        Expect(201, "boss", "PUT users/clerk", Password);
+        Expect(201, "boss", "PUT vhosts/depot", """{"description":"a, b: c","tags":"x,y"}""");
+        Assert.Equal(
+            """{"description":"a, b: c","tags":["x","y"]}""",
+            Call("boss", "GET vhosts/depot?columns=description,tags").Json!.ToJsonString()
+        );
+        Expect(200, "boss", "GET permissions/depot/boss");
+        Expect(201, "boss", "PUT permissions/depot/clerk", All);
+        Expect(201, "boss", "PUT permissions/bank/clerk", All);
+        Expect(204, "boss", "DELETE vhosts/depot");
+        Expect(204, "boss", "DELETE users/clerk");
+        Expect(201, "admin", "PUT vhosts/depot");
+        Expect(201, "boss", "PUT users/clerk", Password);
+        Assert.Empty(Call("admin", "GET permissions").Json!.AsArray());
+        Assert.Equal("", $"{Call("admin", "GET vhosts/depot").Json!["description"]}");
+    }
+
+    [Fact]
+    public void Users_and_permissions_wait_until_an_upgrade_is_finalized()
+    {
+        var downgrade = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = "logcluster.version", UpgradeType = 2 };
+        Assert.Equal(ErrorCode.None, _node.Call(new UpdateFeaturesRequest { FeatureUpdates = [downgrade] }, version: 1).ErrorCode);
+        Expect(400, "admin", "PUT users/clerk", Password);
+        Expect(400, "admin", "PUT permissions/bank/shop", All);
+    }
+
+    [Fact]
+    public void A_policymaker_sets_the_policies_of_its_own_virtual_hosts()
+    {
+        const string Policy = """{"pattern":"","definition":{"max-length":1}}""";
+        Expect(201, "admin", "PUT users/planner", """{"password":"secret","tags":["policymaker"]}""");
+        Expect(201, "admin", "PUT permissions/bank/planner", """{"configure":"","write":"","read":""}""");
+        Expect(201, "admin", "PUT policies/%2F/hidden", Policy);
+        Expect(201, "planner", "PUT policies/bank/short", Policy);
+        Expect(401, "planner", "PUT policies/%2F/short", Policy);
+        Expect(401, "planner", "PUT vhosts/bank", """{"description":"mine"}""");
+        Expect(401, "planner", "GET users");
+        Assert.Single(Call("planner", "GET policies").Json!.AsArray());
+    }
+
+    [Fact]
+    public void An_administrator_imports_bindings_that_work_without_a_permission_to_read()
+    {
+        AddBoss();
+        Expect(
+            204,
+            "boss",
+            "POST definitions/bank",
+            """
+            {"queues":[{"name":"jobs","durable":true}],"bindings":[{"source":"amq.fanout","destination":"jobs","destination_type":"queue"}]}
+            """
+        );
+        Expect(401, "boss", "POST queues/bank/jobs/get", """{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}""");
+        _node.Broker.Run(async () =>
+        {
+            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            Assert.True(await admin.PublishAsync("amq.fanout", "", "job"));
+            Assert.Equal(["job"], await admin.DrainAsync("jobs"));
+        });
+    }
+
+    [Theory]
+    [InlineData("admin", """{"queues":[{"vhost":"bank","name":"jobs","durable":false}]}""", "queues")]
+    [InlineData("admin", """{"queues":[{"vhost":"bank","name":"q","arguments":{"x-queue-type":"quorum"}}]}""", "queues")]
+    [InlineData("admin", """{"queues":[{"vhost":"none","name":"q"}]}""", "queues")]
+    [InlineData("shop", """{"queues":[{"vhost":"bank","name":"q"}]}""", "queues")]
+    [InlineData("shop", """{"vhosts":[{"name":"new"}]}""", "vhosts")]
+    [InlineData("admin", """{"exchanges":[{"vhost":"bank","name":"amq.own"}]}""", "exchanges")]
+    [InlineData("admin", """{"bindings":[{"vhost":"bank","source":"none","destination":"jobs","destination_type":"queue"}]}""", "bindings")]
+    [InlineData("admin", """{"users":[{"name":"old","password_hash":"AAAAAAAAAAAAAAAAAAAAAAAAAAA="}]}""", "users")]
+    [InlineData("admin", """{"permissions":[{"vhost":"bank","user":"none","configure":"","write":"","read":""}]}""", "permissions")]
+    [InlineData("admin", """{"permissions":[{"vhost":"bank","user":"admin","configure":"","write":"","read":""}]}""", "permissions")]
+    [InlineData(
+        "admin",
+        """
+            {"topic_permissions":[{"vhost":"bank","user":"shop","exchange":"amq.topic","write":"^a","read":".*"}],
+             "permissions":[{"vhost":"bank","user":"shop","configure":".*","write":".*","read":".*"}]}
+            """,
+        "topic_permissions permissions"
+    )]
+    public void The_check_of_definitions_foresees_a_refusal(string user, string definitions, string sections)
+    {
+        Expect(201, "admin", "PUT queues/bank/jobs", """{"durable":true}""");
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":".*"}""");
+        var refusals = Call(user, "POST definitions-check", definitions).Json!.AsArray();
+        Assert.Equal(sections, string.Join(' ', refusals.Select(refusal => refusal!["section"])));
+        Assert.InRange(Call(user, "POST definitions", definitions).Status, 400, 401);
+    }
+
+    private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
+
+    private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
+
+    private void Expect(int status, string user, string call, string body = "")
+    {
+        var response = Call(user, call, body);
+        Assert.True(status == response.Status, $"{user}, {call}: {response.Status} {response.Json}");
+    }
+
+    private (int Status, JsonNode? Json) Call(string user, string call, string body = "")
+    {
+        var request = new ManagementRequest(new(Principal.User(user), "10.0.0.1"), call.Split(' ')[0], call.Split(' ')[1])
+        {
+            ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(Encoding.UTF8.GetBytes(body)),
+        };
+        var response = ManagementResponse.Missing;
+        _node.Broker.Run(() => _node.Broker.Machine.Run(async () => response = await _node.Broker.Node.ManageAmqpAsync(request)));
+        return (response.Status, response.Body.IsEmpty ? null : JsonNode.Parse(response.Body.Span));
+    }
+}

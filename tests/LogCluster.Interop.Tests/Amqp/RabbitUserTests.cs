@@ -1,0 +1,151 @@
+using System.Net;
+using System.Net.Http.Json;
+using RabbitMQ.Client.Exceptions;
+
+namespace LogCluster.Interop.Amqp;
+
+/// <summary>The default user, the definitions at a start, RabbitMQ's hashes, and the console on the port of the management API.</summary>
+public sealed class RabbitUserTests : IDisposable
+{
+    /// <summary>The hashes are of the passwords first and second.</summary>
+    private const string Definitions = """
+        {
+          "vhosts": [{"name": "shop"}],
+          "users": [
+            {"name": "boss", "tags": ["administrator"], "password_hash": "kI3GCoddVAsXQSktqDOKtLOvCCqNegvl/qkKwkS85JvcHs1y"},
+            {
+              "name": "clerk",
+              "hashing_algorithm": "rabbit_password_hashing_sha512",
+              "password_hash": "kI3GCgF5o+OzU7PrQDj/6/OK7sAC/j6fXCDtluuz+A+Ae2UYDOMA3GI/aIBgaE+Swb4LWLdImbO8VA9G/90k7qers90="
+            }
+          ],
+          "permissions": [{"vhost": "shop", "user": "clerk", "configure": "", "write": ".*", "read": "^orders$"}],
+          "queues": [{"vhost": "shop", "name": "orders", "durable": true}]
+        }
+        """;
+
+    private static readonly string[] App = ["RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=secret"];
+
+    private readonly string _file = Path.GetTempFileName();
+
+    public void Dispose() => File.Delete(_file);
+
+    [Fact]
+    public async Task Only_the_default_user_and_those_of_the_definitions_get_in()
+    {
+        await using var node = await StartWithDefinitionsAsync();
+        await RefuseAsync(node, "guest:guest");
+        await RefuseAsync(node, "clerk:first");
+        Assert.NotEqual(
+            0,
+            (await new Tool(Executables.Logctl, "-b", node.Brokers.Bootstrap, "--timeout=2", "topics", "list").TryAsync()).ExitCode
+        );
+        await using var clerk = await ConnectAsync(node, "clerk:second");
+        await clerk.PublishAsync("orders", "first order");
+        Assert.Equal("first order", await clerk.GetAsync("orders"));
+
+        using var browser = new HttpClient(new SocketsHttpHandler { UseProxy = false })
+        {
+            BaseAddress = new($"http://127.0.0.1:{node.ApiPorts[0]}"),
+        };
+        Assert.Contains("<html", await browser.GetStringAsync(new Uri("/", UriKind.Relative)), StringComparison.Ordinal);
+        browser.DefaultRequestHeaders.Add("X-Requested-With", "console");
+        foreach (var (password, isRight) in new[] { ("wrong", false), ("first", true) })
+        {
+            using var login = await browser.PostAsJsonAsync("/api/session", new { user = "boss", password });
+            Assert.True(
+                isRight ? login.IsSuccessStatusCode : login.StatusCode == HttpStatusCode.Unauthorized,
+                await login.Content.ReadAsStringAsync()
+            );
+        }
+
+        using ApiClient app = new(node.ApiPorts[0], "app:secret"),
+            boss = new(node.ApiPorts[0], "boss:first");
+        await boss.ExpectAsync(401, "PUT users/app", new { password = "taken" });
+        await boss.ExpectAsync(204, "DELETE users/clerk");
+        await Wait.UntilAsync(() => !clerk.Connection.IsOpen);
+        await app.ExpectAsync(204, "DELETE users/app");
+        await node.Nodes[0].RestartAsync(killed: false);
+        await RefuseAsync(node, "app:secret");
+    }
+
+    [Fact]
+    public async Task A_move_copies_users_and_its_dry_run_foresees_what_the_target_refuses()
+    {
+        await using var from = await StartWithDefinitionsAsync();
+        await using var to = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=other");
+        using var api = new ApiClient(to.ApiPorts[0], "app:other");
+        await api.ExpectAsync(201, "PUT users/mover", new { password = "m", tags = "administrator" });
+        Assert.Contains("would refuse the messages", (await Migrate("mover:m", to.AmqpPorts[0]).TryAsync()).Errors);
+        Assert.Contains("Cannot open vhost", (await Migrate("app:other", Ports.Free()).TryAsync()).Errors);
+        await api.ExpectAsync(201, "PUT vhosts/shop");
+        await api.ExpectAsync(201, "PUT queues/shop/orders", new { durable = false });
+        Assert.Contains("inequivalent arg 'durable'", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
+        await api.ExpectAsync(204, "DELETE queues/shop/orders");
+
+        await Migrate("app:other", to.AmqpPorts[0], "--execute").RunAsync();
+        await using var clerk = await ConnectAsync(to, "clerk:second");
+        Assert.Equal("^orders$", await api.ReadAsync("permissions/shop/clerk", "read"));
+
+        Tool Migrate(string login, int port, params string[] options) =>
+            new(
+                Executables.Logctl,
+                [
+                    "migrate",
+                    "rabbitmq",
+                    "--timeout=60",
+                    "--vhost=shop",
+                    $"--from=amqp://app:secret@127.0.0.1:{from.AmqpPorts[0]}",
+                    $"--from-api=http://127.0.0.1:{from.ApiPorts[0]}",
+                    $"--to=amqp://{login}@127.0.0.1:{port}",
+                    $"--to-api=http://127.0.0.1:{to.ApiPorts[0]}",
+                    .. options,
+                ]
+            );
+    }
+
+    [Fact]
+    public async Task A_default_user_that_would_not_keep_guest_out_stops_the_start()
+    {
+        await using var node = BrokerProcess.CreateThrough(
+            ["env", .. App],
+            $"amqp.listeners=PLAINTEXT://127.0.0.1:{Ports.Free()}",
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT"
+        );
+        await Assert.ThrowsAnyAsync<Exception>(node.Launch);
+        Assert.Equal(1, await node.EndAsync());
+        Assert.Contains(node.Lines, line => line.StartsWith("RABBITMQ_DEFAULT_USER cannot be used", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_tenant_has_its_virtual_host()
+    {
+        await using var node = await AmqpNodes.StartAsync(
+            1,
+            "amqp.virtual.hosts=/,old",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:ANONYMOUS"
+        );
+        foreach (var tenant in new[] { "shop", "bank" })
+            await new Tool(Executables.Logctl, "-b", node.Brokers.Bootstrap, "tenants", "create", tenant, "--generate").RunAsync();
+        using var api = new ApiClient(node.ApiPorts[0]);
+        await api.UntilAsync("/; bank; old; shop", "vhosts", "name");
+    }
+
+    private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
+        AmqpClient.ConnectAsync($"amqp://{login}@127.0.0.1:{node.AmqpPorts[0]}/shop");
+
+    private static async Task RefuseAsync(AmqpNodes node, string login) =>
+        Assert.IsType<AuthenticationFailureException>(
+            (await Assert.ThrowsAsync<BrokerUnreachableException>(() => ConnectAsync(node, login))).InnerException
+        );
+
+    private async Task<AmqpNodes> StartWithDefinitionsAsync()
+    {
+        await File.WriteAllTextAsync(_file, Definitions);
+        return await AmqpNodes.StartWithVariablesAsync([
+            .. App,
+            $"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbitmq_management load_definitions \"{_file}\"",
+        ]);
+    }
+}

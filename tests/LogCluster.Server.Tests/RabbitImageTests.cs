@@ -1,0 +1,89 @@
+using LogCluster.Metadata.Configuration;
+using LogCluster.Server.Configuration;
+
+namespace LogCluster.Server.Tests;
+
+/// <summary>Variables and files that were written for RabbitMQ.</summary>
+public sealed class RabbitImageTests : IDisposable
+{
+    private const string Amqp = "LOGCLUSTER_AMQP_LISTENERS=PLAINTEXT://:5672";
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-rabbit-").FullName;
+
+    private string Image => $"RABBITMQ_DATA_DIR={_directory}";
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Fact]
+    public void The_variables_count_only_with_a_listener_for_AMQP()
+    {
+        Assert.False(Load(out _, "RABBITMQ_DEFAULT_USER=app", "RABBITMQ_SSL_VERIFY=verify_peer")!.IsGiven("authorizer.class.name"));
+        Assert.False(Load(out _, Amqp, "RABBITMQ_PASSWORD=of-a-client")!.IsGiven("authorizer.class.name"));
+        Assert.Equal("PLAINTEXT:SASL_PLAINTEXT", Load(out _, Amqp, "RABBITMQ_DEFAULT_USER=app")!.ListenerSecurityProtocolMap);
+    }
+
+    [Theory]
+    [InlineData(
+        "rabbitmq.conf",
+        "default_user = app # the first\ndefault_pass = 'a#$(SECRET)'\nlisteners.tcp.default = 5673\nheartbeat = 9"
+    )]
+    [InlineData(
+        "rabbitmq.config",
+        """[{rabbit, [{default_user, <<"app">>}, {default_pass, <<"a#b">>}, {tcp_listeners, [5673]}]}]. % {ssl, 1}"""
+    )]
+    public void The_image_reads_both_formats(string file, string text)
+    {
+        string[] variables = [Image, "SECRET=b", Write(file, text)];
+        var config = Load(out _, variables)!;
+        var user = RabbitImage.Find(EnvironmentSettingsTests.Environment(variables), hasAmqp: true)!.InstallationFor(config)!.User!;
+        Assert.Equal(("app", "a#b", true), (user.Name, user.Password, user.OwnsCluster));
+        Assert.Equal(["PLAINTEXT://:5673"], config.AmqpListeners);
+        Assert.Equal([$"{_directory}/mnesia/logcluster"], config.LogDirectories);
+    }
+
+    [Theory]
+    [InlineData("rabbitmq.conf", "listeners.ssl.default = 5671", "listeners.ssl.default")]
+    [InlineData("rabbitmq.conf", "listeners.tcp = none", "listeners.tcp")]
+    [InlineData("rabbitmq.conf", "loopback_users.guest = true", "loopback_users.guest")]
+    [InlineData("rabbitmq.conf", "auth_backends.1 = ldap", "auth_backends.1")]
+    [InlineData("rabbitmq.conf", "default_permissions.write = ^$", "default_permissions.write")]
+    [InlineData("rabbitmq.conf", "default_pass = encrypted:abc", "default_pass")]
+    [InlineData("rabbitmq.conf", "cluster_formation.classic_config.nodes.1 = rabbit@a", "cluster_formation")]
+    [InlineData("rabbitmq.config", """[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5672}]}]}].""", "tcp_listeners")]
+    [InlineData("rabbitmq.config", """[{rabbit, [{loopback_users, [<<"guest">>]}]}].""", "loopback_users")]
+    public void A_protection_in_a_file_stops_the_start(string file, string text, string named)
+    {
+        Assert.Null(Load(out var fault, Image, Write(file, text)));
+        Assert.Contains(named, fault, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("RABBITMQ_DEFAULT_PASS_FILE=/run/secrets/password")]
+    [InlineData("RABBITMQ_PASSWORD=long-secret")]
+    [InlineData("RABBITMQ_CONFIG_FILE=/missing")]
+    [InlineData("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit auth_backends [rabbit_auth_backend_ldap]")]
+    public void A_protection_in_a_variable_stops_the_start(string variable)
+    {
+        Assert.Null(Load(out var fault, Image, variable));
+        Assert.Contains(variable.Split('=')[0], fault, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_data_of_RabbitMQ_stops_the_start()
+    {
+        Directory.CreateDirectory($"{_directory}/mnesia/rabbit@host");
+        Assert.Null(Load(out var fault, Image));
+        Assert.Contains("is data of RabbitMQ", fault, StringComparison.Ordinal);
+        Assert.NotNull(Load(out _, Image, "LOGCLUSTER_LOG_DIRS=/elsewhere"));
+    }
+
+    private static NodeConfig? Load(out string? fault, params string[] variables) =>
+        ConfigSources.Load(file: null, EnvironmentSettingsTests.Environment(variables), [], out fault);
+
+    /// <summary>Returns the variable that names the file.</summary>
+    private string Write(string file, string text)
+    {
+        File.WriteAllText(Path.Combine(_directory, file), text);
+        return $"RABBITMQ_CONFIG_FILE={_directory}/rabbitmq";
+    }
+}
