@@ -112,7 +112,7 @@ test-programs: setup-link console
 	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
 	@$(NAME_PROGRAMS)
 
-image: setup-image multi-call ## writes both container images to artifacts/image, without Docker, and tries the default one
+image: setup-image multi-call ## writes the container images to artifacts/image, without Docker, and tries the default one
 	@rm -rf artifacts/image
 	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 $(PROGRAMS)/logcluster
 	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094

@@ -10,6 +10,7 @@ import pika
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("addresses", nargs="+", help="HOST:PORT; the first publishes, the last consumes")
 parser.add_argument("--login", default="guest:guest")
+parser.add_argument("--vhost", default="/")
 parser.add_argument("--ca", help="the authority as PEM; turns TLS on")
 parser.add_argument("--name", help="the name in the certificate, if it is not the host")
 parser.add_argument("--management", help="a URL; also prints the queues that the management API lists")
@@ -21,7 +22,7 @@ def connect(address):
     host, port = address.split(":")
     login = pika.PlainCredentials(*args.login.split(":", 1))
     options = tls and pika.SSLOptions(tls, args.name or host)
-    return pika.BlockingConnection(pika.ConnectionParameters(host, int(port), "/", login, ssl_options=options, connection_attempts=5))
+    return pika.BlockingConnection(pika.ConnectionParameters(host, int(port), args.vhost, login, ssl_options=options, connection_attempts=5))
 
 
 with connect(args.addresses[0]) as connection:
