@@ -18,6 +18,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
     private readonly Dictionary<(int Node, string Listener), int> _ports = [];
     private readonly MixedNode[] _nodes;
     private readonly SecurityFiles _files;
+    private bool _hasStaticVoters;
 
     public SecuredRollTests()
     {
@@ -29,12 +30,15 @@ public sealed class SecuredRollTests : IAsyncLifetime
 
     public Task InitializeAsync() => SecurityFiles.CreateAsync(Path.Combine(_directory, "files"));
 
-    [Fact]
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     [Trait("Category", "Long")]
-    public async Task Three_nodes_are_rolled_from_plain_text_to_TLS_SCRAM_and_ACLs_under_load()
+    public async Task Three_nodes_are_rolled_from_plain_text_to_TLS_SCRAM_and_ACLs_under_load(bool hasStaticVoters)
     {
+        _hasStaticVoters = hasStaticVoters;
         foreach (var node in _nodes)
-            await node.ConfigureAsync(SettingsOf(node, Plain, Discovering("OLDCONTROLLER")));
+            await node.ConfigureAsync(SettingsOf(node, Plain, QuorumOn("OLDCONTROLLER")));
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(NodeProgram.LogCluster)));
         await QuorumText
             .Logctl(All("PLAINTEXT"), "topics", "create", MixedCluster.Topic, "--partitions", $"{MixedCluster.Partitions}")
@@ -153,11 +157,10 @@ public sealed class SecuredRollTests : IAsyncLifetime
 
     private async Task FormatAsync(string? kafkaScript)
     {
-        var voters = string.Join(',', _nodes.Select(node => $"{node.Id}@127.0.0.1:{PortOf(node.Id, "CONTROLLER")}"));
         foreach (var node in _nodes)
         {
             node.KafkaScript = kafkaScript;
-            await node.ConfigureAsync(SettingsOf(node, Secured, [$"controller.quorum.voters={voters}", .. Authorizer]));
+            await node.ConfigureAsync(SettingsOf(node, Secured, [VotersOn("CONTROLLER"), .. Authorizer]));
             await node.FormatAsync(BrokerCluster.ClusterId);
         }
     }
@@ -167,7 +170,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         foreach (var node in _nodes)
         {
             await node.StopAsync();
-            await node.ConfigureAsync(SettingsOf(node, listeners, [.. Discovering(listeners[1]), .. more]));
+            await node.ConfigureAsync(SettingsOf(node, listeners, [.. QuorumOn(listeners[1]), .. more]));
             await node.StartAsync(NodeProgram.LogCluster);
             string[] next = ["health", "--before-stop", $"{(node.Id % _nodes.Length) + 1}", "--wait", "1m"];
             await (
@@ -180,8 +183,13 @@ public sealed class SecuredRollTests : IAsyncLifetime
 
     private Task HealthyAsync() => _files.LogctlAsync(All("BROKER"), "health", "--wait", "1m", "--disk-full", "100");
 
-    private string[] Discovering(string listener) =>
-        [$"controller.quorum.bootstrap.servers={All(listener)}", "controller.quorum.auto.join.enable=true"];
+    private string[] QuorumOn(string listener) =>
+        _hasStaticVoters
+            ? [VotersOn(listener), $"logcluster.cluster.id={BrokerCluster.ClusterId}"]
+            : [$"controller.quorum.bootstrap.servers={All(listener)}", "controller.quorum.auto.join.enable=true"];
+
+    private string VotersOn(string listener) =>
+        $"controller.quorum.voters={string.Join(',', _nodes.Select(node => $"{node.Id}@127.0.0.1:{PortOf(node.Id, listener)}"))}";
 
     /// <param name="listeners">Nodes dial the first for brokers, and the second for controllers.</param>
     private string[] SettingsOf(MixedNode node, string[] listeners, string[] more) =>
