@@ -179,7 +179,7 @@ test("the dead letters of a queue are counted and redriven once", async ({ page 
     "config alter group/mailers --set share.auto.offset.reset=earliest --set errors.deadletterqueue.topic.name=dlq.mails",
   );
   await cluster.logctl("produce mails", "poison\n");
-  await cluster.logctl("consume mails --share-group mailers --count 1 --ack reject");
+  await cluster.logctl("consume mails --share-group mailers --count 1 --follow --ack reject");
   await expect.poll(() => cluster.logctl("deadletters list")).toContain("mailers");
   await open(page, "/groups");
   await expect(row(page, "Groups", "billing")).toBeVisible();
