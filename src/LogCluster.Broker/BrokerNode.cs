@@ -20,6 +20,8 @@ using LogCluster.Rules;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
+using LogCluster.Storage.Objects;
+using LogCluster.Tiering.Reading;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -78,6 +80,9 @@ public sealed class BrokerNode(
 
     /// <summary>The definitions and the default user that a broker makes during its start; null for none.</summary>
     public Installation? Installation { get; init; }
+
+    /// <summary>Connects to a bucket of S3. A node without it can use only a directory.</summary>
+    public Func<S3Address, IObjectStore>? OpenS3 { get; init; }
 
     /// <summary>Lets the simulator observe this node, and plant defects in it.</summary>
     internal NodeProbe Probe { get; init; } = new();
@@ -242,7 +247,8 @@ public sealed class BrokerNode(
     {
         var reserved = CreateDisk();
         var runtime = _runtime = CreateRuntime(reserved);
-        new TieredLogs(runtime, settings, config).Refuse();
+        var tiered = new TieredLogs(runtime, settings, config);
+        tiered.Refuse();
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         reserved.KeepReserve();
         // The default of a container image is for new directories only.
@@ -257,7 +263,15 @@ public sealed class BrokerNode(
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController)).RefuseOrRestore();
-        var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
+        tiered.Mark();
+        var replicas = _replicas = new NodeReplicas(
+            runtime,
+            storage,
+            settings.WithOwnDefaults(config),
+            Probe,
+            _metrics,
+            OpenBucket(settings)
+        );
         replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
         _ = runtime.Loops.RunAsync("failed log directories", () =>
             storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail)
@@ -313,6 +327,22 @@ public sealed class BrokerNode(
         if (_isStopping)
             _stuck.TrySetException(new IOException(string.Join(' ', stalls.Reasons)));
         quorum.ResignInBackground();
+    }
+
+    private (BucketSettings Settings, IObjectStore Store)? OpenBucket(NodeSettings settings)
+    {
+        if (settings.Bucket is not { } bucket)
+        {
+            if (settings.IsBroker && config.RemoteLogStorageSystemEnable)
+                Log.LogBucketUnsupported(BucketSettings.ObstacleOf(config)!);
+            return null;
+        }
+
+        var store = bucket.S3 is { } location
+            ? OpenS3?.Invoke(location) ?? throw new BrokerConfigurationException("This program has no client for S3; use a directory.")
+            : new DirectoryStore(disk, bucket.Directory!);
+        Log.LogBucketInUse(bucket);
+        return (bucket, store);
     }
 
     private ReservedDisk CreateDisk()
@@ -467,6 +497,7 @@ public sealed class BrokerNode(
     {
         _runtime?.Loops.Stop();
         var disconnected = _service?.StopAsync();
+        _replicas?.Tiering?.Dispose();
         if (_replicas is not null)
             await _replicas.Amqp.AbortWaitsAsync();
         if (_controllerServer is not null)

@@ -162,7 +162,9 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(_disk, _directory, records);
         var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.WallClockMs);
-        var state = MetadataImageRecords.OfRestored(StoppedMetadata.Read(log, snapshots)).Select(MetadataRecordCodec.Write);
+        var state = MetadataImageRecords
+            .OfRestored(StoppedMetadata.Read(log, snapshots), Uuid.Random(runtime.Random))
+            .Select(MetadataRecordCodec.Write);
         remains.StartAgain(
             new Voter(new ReplicaKey(settings.Self, meta.DirectoryId), [.. settings.ControllerEndpoints]),
             snapshots,

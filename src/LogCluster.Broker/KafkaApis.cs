@@ -114,7 +114,7 @@ internal sealed class KafkaApis(
             new ProduceHandler(services.Produce, _advertised),
             new FetchHandler(services.Fetch, sessions, _advertised, runtime.Time),
             new DeleteRecordsHandler(services.Deletion),
-            new ListOffsetsHandler(services.Partitions),
+            new ListOffsetsHandler(services.Partitions, replicas.Live, runtime.Time),
             new OffsetForLeaderEpochHandler(services.Partitions),
         ];
     }

@@ -10,6 +10,7 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Storage.Objects;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker;
@@ -29,7 +30,14 @@ internal sealed partial class NodeReplicas : IDisposable
     /// <summary>Producer ids and replication share this client.</summary>
     private ControllerClient? _controller;
 
-    public NodeReplicas(NodeRuntime runtime, NodeStorage storage, NodeConfig config, NodeProbe probe, BrokerMetrics? metrics)
+    public NodeReplicas(
+        NodeRuntime runtime,
+        NodeStorage storage,
+        NodeConfig config,
+        NodeProbe probe,
+        BrokerMetrics? metrics,
+        (BucketSettings Settings, IObjectStore Store)? bucket
+    )
     {
         (_probe, _logger) = (probe, runtime.Logging.Of(LogArea.Storage));
         var self = storage.Meta.NodeId;
@@ -59,7 +67,9 @@ internal sealed partial class NodeReplicas : IDisposable
         Amqp = new NodeAmqp(node);
         Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds, declarations: Amqp);
         Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
-        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, new NodeUpkeep(node, changed, Live)];
+        Tiering = bucket is var (place, store) ? new NodeTiering(node, place, store) : null;
+        INodePart[] tiering = Tiering is null ? [] : [Tiering];
+        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, .. tiering, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -77,6 +87,9 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeExchanges Exchanges { get; }
 
     public NodeAmqp Amqp { get; }
+
+    /// <summary>Null on a node without a bucket.</summary>
+    public NodeTiering? Tiering { get; }
 
     /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>

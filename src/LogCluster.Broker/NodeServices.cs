@@ -57,9 +57,15 @@ internal sealed class NodeServices
         foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
             producer.Open(ProduceOver, new(context));
 
+        replicas.Tiering?.Open(ProduceOver, Topics, settings.MakesItsOwnCluster);
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
         Listeners = new(runtime, Gate, Quotas);
-        Fetch = new(context, new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate), config.FetchMaxBytes);
+        Fetch = new(
+            context,
+            new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate),
+            config.FetchMaxBytes,
+            replicas.Live
+        );
         Deletion = new(context);
         ShareSessions = new(context, replicas.Queues.Parts.Partitions, metadata, replicas.Live);
     }

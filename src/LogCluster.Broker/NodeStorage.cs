@@ -43,6 +43,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
                 Random = runtime.OwnRandom(),
                 JournalBytesMax = settings.JournalBytesMax,
                 RecoveryThreads = settings.RecoveryThreads,
+                HasBucket = settings.Bucket is not null,
             },
             observer: this
         );

@@ -14,14 +14,14 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A step of the start, before any log of a partition is opened. It refuses logs whose first segments Kafka has moved to tiered storage
-/// (KIP-405). Opening one would serve only its end, and would remove the leader epochs by which Kafka finds the rest.
+/// A step of the start, before any log of a partition is opened. On a node without a bucket it refuses logs whose first segments are in
+/// tiered storage (KIP-405). Opening one would serve only its end, and would remove the leader epochs by which a broker finds the rest.
 /// </summary>
 internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, NodeConfig config)
 {
     private const string SystemKey = "remote.log.storage.system.enable";
 
-    /// <summary>Kafka creates it in its first log directory when tiered storage is on, and never deletes it.</summary>
+    /// <summary>Kafka creates it in its first log directory when tiered storage is on, and never deletes it. So do we.</summary>
     private const string IndexCache = "remote-log-index-cache";
 
     private const int NamedLogsMax = 5;
@@ -31,6 +31,8 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
     /// <summary>Throws <see cref="InvalidDataException"/> with the logs and the way out if there is such a log.</summary>
     public void Refuse()
     {
+        if (settings.Bucket is not null)
+            return;
         var isEnabled = bool.Parse(config.Text(SystemKey)!);
         if (!isEnabled && !settings.LogDirectories.Any(path => _disk.DirectoryExists(Path.Combine(path, IndexCache))))
             return;
@@ -44,10 +46,32 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
             return;
         var others = logs.Count > NamedLogsMax ? $" and {logs.Count - NamedLogsMax} more" : "";
         throw new InvalidDataException(
-            $"Kafka has moved older records of {string.Join(", ", logs.Take(NamedLogsMax))}{others} to tiered storage, "
-                + "which LogCluster cannot read. No log of a topic was changed. Start Kafka on this node again. Then move the replicas "
-                + "of topics with remote.storage.enable to brokers that stay on Kafka; \"logctl migrate check\" names these topics."
+            $"Older records of {string.Join(", ", logs.Take(NamedLogsMax))}{others} are in tiered storage, but "
+                + $"{BucketSettings.ObstacleOf(config) ?? $"this node has no {BucketSettings.UrlKey}"}. No log of a topic was changed. "
+                + "Give this node the bucket, or start Kafka on it again and move the replicas of topics with remote.storage.enable "
+                + "to brokers that stay on Kafka; \"logctl migrate check\" names what LogCluster cannot read."
         );
+    }
+
+    /// <summary>Leaves the sign by which a later start without the bucket knows that it must look. Call it after the format.</summary>
+    public void Mark()
+    {
+        if (settings.Bucket is null)
+            return;
+        foreach (var path in settings.LogDirectories)
+        {
+            try
+            {
+                if (
+                    _disk.DirectoryExists(path) && !settings.LogDirectories.Any(one => _disk.DirectoryExists(Path.Combine(one, IndexCache)))
+                )
+                    _disk.CreateDirectoryDurably(Path.Combine(path, IndexCache));
+            }
+            catch (IOException)
+            {
+                // The node must start with a disk that is full or has failed.
+            }
+        }
     }
 
     private List<TopicPartition> FindIncomplete(string path)

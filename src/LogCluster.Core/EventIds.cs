@@ -89,6 +89,10 @@ public static class EventIds
     public const int RecordsRemoved = 3031;
     public const int FinishedRemovedEarly = 3032;
     public const int QueueCleaningFailed = 3033;
+    public const int BucketInUse = 3040;
+    public const int BucketUnsupported = 3041;
+    public const int SegmentCopied = 3042;
+    public const int TieringFailed = 3043;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;
@@ -107,6 +111,8 @@ public static class EventIds
     public const int LeaderReachable = 4021;
     public const int CopyLacksSpace = 4022;
     public const int LeaderTiered = 4023;
+    public const int StartedFromBucket = 4024;
+    public const int StartFromBucketFailed = 4025;
     public const int TruncatedRecordsSaved = 4030;
 
     // 5000: groups

@@ -2,6 +2,7 @@ using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Settings;
+using LogCluster.S3;
 using LogCluster.Server.Configuration;
 using LogCluster.Server.Containers;
 using LogCluster.Server.Http;
@@ -49,6 +50,7 @@ internal static class NodeHost
                 Version = ServerVersion.Text,
                 Limits = SystemLimits.Claim(),
                 Installation = rabbit?.InstallationFor(config),
+                OpenS3 = static location => new S3Store(location),
             };
             var managed = new TaskCompletionSource();
             using var readiness = Container.ServeReadiness(

@@ -105,7 +105,7 @@ public static class FindingText
             Finding.FeatureUnsupported f =>
                 $"LogCluster does not support {f.Name} {f.Level}: change the level, or copy the cluster with MirrorMaker",
             Finding.NeedsJava f => $"{f.Key}={f.Value} needs Java, so LogCluster cannot run it",
-            Finding.Tiered f => $"topic {f.Topic} uses tiered storage, which LogCluster cannot read",
+            Finding.Tiered f => $"the tiered storage {f.Reason}, which LogCluster cannot read",
             Finding.RollPauses f => "while a node restarts, "
                 + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
                 + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),

@@ -140,7 +140,8 @@ public abstract record Finding
 
     public sealed record NeedsJava(string Key, string Value) : Finding;
 
-    public sealed record Tiered(string Topic) : Finding;
+    /// <param name="Reason">What the tiered storage is or has, as the middle of a sentence.</param>
+    public sealed record Tiered(string Reason) : Finding;
 
     public sealed record RollPauses(IReadOnlyList<string> Topics, int Voters) : Finding;
 

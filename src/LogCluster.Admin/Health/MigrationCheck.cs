@@ -66,17 +66,29 @@ public static class MigrationCheck
                     .Where(config => config.ConfigSource != DefaultSource && NeedsJava(config.Name, config.Value ?? ""))
                     .Select(config => new Finding.NeedsJava(config.Name, config.Value!))
             );
+            found.AddRange(configs.Select(config => ObstacleOfTiering(config.Name)).OfType<Finding>());
         }
 
-        var tiered = (await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "remote.storage.enable")).Where(config =>
-            config.Value == "true"
-        );
-        return (new Finding.NoObstacle(), [.. found.Distinct(), .. tiered.Select(config => new Finding.Tiered(config.Topic))]);
+        return (new Finding.NoObstacle(), [.. found.Distinct()]);
     }
+
+    /// <summary>Kafka hides the values of a plug-in's keys, so only their names tell.</summary>
+    private static Finding.Tiered? ObstacleOfTiering(string key) =>
+        key.Split('.') switch
+        {
+            ["rsm", "config", "encryption", "keyPairId"] => new("has encrypted chunks"),
+            ["rsm", "config", "storage", "gcs", ..] => new("is in Google Cloud Storage"),
+            ["rsm", "config", "storage", "azure", ..] => new("is in Azure Blob Storage"),
+            ["rsm", "config", "iceberg", ..] => new("has Iceberg tables"),
+            _ => null,
+        };
 
     private static bool NeedsJava(string key, string value) =>
         key.Split('.') switch
         {
+            ["rsm", "config", ..] => false,
+            ["remote", "log", "storage", "manager", "class", "name"] => value
+                is not ("" or "io.aiven.kafka.tieredstorage.RemoteStorageManager"),
             [.., "class"] or [.., "class", "name"] or [.., "reporters" or "assignors"] => value
                 .Split(',', StringSplitOptions.TrimEntries)
                 .Any(name =>

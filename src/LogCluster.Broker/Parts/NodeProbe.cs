@@ -8,6 +8,7 @@ using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.StateMachines;
+using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Parts;
 
@@ -55,4 +56,7 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of AMQP.</summary>
     public AmqpRules Amqp { get; init; } = AmqpRules.Right;
+
+    /// <summary>Replaces the rules of tiered storage.</summary>
+    public TieringRules Tiering { get; init; } = TieringRules.Right;
 }

@@ -67,6 +67,9 @@ public interface IByteRegion : IDisposable
 {
     int Length { get; }
 
+    /// <summary>It holds scarce memory. The writer then copies it, so that a client that does not read keeps only its response.</summary>
+    bool IsInMemory => false;
+
     /// <summary>Fills <paramref name="destination"/> with the bytes from <paramref name="offset"/> on.</summary>
     void CopyTo(int offset, Span<byte> destination);
 

@@ -185,7 +185,12 @@ public sealed class WireWriter : IDisposable
 
     private void WriteRecordBytes(RecordData records)
     {
-        if (records.Region is { } region)
+        if (records.Region is { IsInMemory: true } held)
+        {
+            using (held)
+                held.CopyTo(0, Reserve(held.Length));
+        }
+        else if (records.Region is { } region)
         {
             (_regions ??= []).Add((_position, region));
             _regionBytes += region.Length;

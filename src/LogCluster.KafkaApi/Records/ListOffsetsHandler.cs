@@ -1,19 +1,23 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Records;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
-/// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2 and -4
-/// earliest, -3 largest timestamp (7+). There is no tiered storage, so -5 and -6 (9+, 11+) return -1. Only the leader answers. Replicas see
-/// its whole log. A new leader that does not know its high watermark yet returns an error (KIP-207).
+/// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2
+/// earliest, -3 largest timestamp (7+), -4 earliest on disk (8+), -5 latest in the bucket (9+), -6 earliest that is not in the bucket
+/// (11+). Only the leader answers. Replicas see its whole log. A new leader that does not know its high watermark yet returns an error
+/// (KIP-207). A search in the bucket that takes too long gives REQUEST_TIMED_OUT (KIP-1075).
 /// </summary>
-public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
+public sealed class ListOffsetsHandler(PartitionFinder finder, LiveConfig config, TimeProvider time)
+    : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
 {
     private const int ConsumerReplicaId = -1;
 
@@ -56,32 +60,33 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
         );
     }
 
-    protected override ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
+    protected override async ValueTask<ListOffsetsResponse?> HandleAsync(ListOffsetsRequest request, RequestContext context)
     {
         var response = new ListOffsetsResponse();
         var search = new FirstRecordSearch();
-        foreach (var topic in request.Topics)
-        {
-            response.Topics.Add(
-                new()
-                {
-                    Name = topic.Name,
-                    Partitions = [.. topic.Partitions.Select(partition => Find(request, topic.Name, partition, context.Version, search))],
-                }
-            );
-        }
+        var node = config.Current;
+        var timeout = request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : node.RemoteListOffsetsRequestTimeout;
+        using var deadline = node.RemoteLogStorageSystemEnable ? new CancellationTokenSource(NodeConfig.ForTimer(timeout), time) : null;
 
-        return new(response);
+        // The searches in the bucket run side by side.
+        var searches = request.Topics.ConvertAll(topic =>
+            topic.Partitions.ConvertAll(partition => FindAsync(request, topic.Name, partition, context, search, deadline?.Token ?? default))
+        );
+        foreach (var (topic, found) in request.Topics.Zip(searches))
+            response.Topics.Add(new() { Name = topic.Name, Partitions = [.. await Task.WhenAll(found)] });
+        return response;
     }
 
-    private ListOffsetsResponse.ListOffsetsPartitionResponse Find(
+    private async Task<ListOffsetsResponse.ListOffsetsPartitionResponse> FindAsync(
         ListOffsetsRequest request,
         string topic,
         ListOffsetsRequest.ListOffsetsPartition wanted,
-        short version,
-        FirstRecordSearch search
+        RequestContext context,
+        FirstRecordSearch search,
+        CancellationToken deadline
     )
     {
+        var version = context.Version;
         var response = new ListOffsetsResponse.ListOffsetsPartitionResponse { PartitionIndex = wanted.PartitionIndex };
         var partition = finder.Find(TopicKey.Named(topic), wanted.PartitionIndex);
         if (partition is null)
@@ -115,11 +120,12 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
         try
         {
             var readCommitted = request.IsolationLevel == 1;
-            response.ErrorCode = partition.Reading.FindOffset(
+            (response.ErrorCode, var place) = await partition.Reading.FindOffsetAsync(
                 wanted.Timestamp,
                 readCommitted,
                 request.ReplicaId != ConsumerReplicaId,
-                out var place
+                context.Client.Caller.Principal,
+                deadline
             );
             if (response.ErrorCode == ErrorCode.OffsetNotAvailable && version < OffsetNotAvailableVersion)
                 response.ErrorCode = ErrorCode.LeaderNotAvailable;
@@ -132,6 +138,10 @@ public sealed class ListOffsetsHandler(PartitionFinder finder) : ApiHandler<List
         catch (IOException)
         {
             response.ErrorCode = ErrorCode.KafkaStorageError;
+        }
+        catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+        {
+            response.ErrorCode = ErrorCode.RequestTimedOut;
         }
 
         return response;

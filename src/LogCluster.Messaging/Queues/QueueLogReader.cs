@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Configuration;
@@ -14,7 +15,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Messaging.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
-public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules)
+/// <param name="loaded">Signalled when records that a read has missed have arrived from the bucket.</param>
+public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules, IOffsetWaiter loaded)
 {
     /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
     private const int InflatedCopyBytesMax = 16 << 20;
@@ -26,19 +28,40 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// <summary>The last batch that a scan did not have to look into. A small window gets the rest of it without another read.</summary>
     private SourceBatch? _uniform;
 
+    /// <summary>The last download that it has asked to be told of.</summary>
+    private OffsetMonitor? _loading;
+
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
 
     /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
     /// <param name="reset">The value of <c>share.auto.offset.reset</c>.</param>
-    public long FirstOffset(string reset, long wallClockMs)
+    public async ValueTask<long> FirstOffsetAsync(string reset, long wallClockMs)
     {
         var latest = partition.HighWatermark.Current;
-        if (GroupConfigs.DurationOfReset(reset) is { } age)
-            return Math.Min(
-                latest,
-                partition.Log.FindByTimestamp(Math.Max(0, wallClockMs - (long)age.TotalMilliseconds))?.Offset ?? latest
-            );
-        return reset == "earliest" ? partition.Log.LogStartOffset : latest;
+        if (GroupConfigs.DurationOfReset(reset) is not { } age)
+            return reset == "earliest" ? partition.Log.LogStartOffset : latest;
+        var timestampMs = Math.Max(0, wallClockMs - (long)age.TotalMilliseconds);
+        var found = await partition.Log.Tier.FindByTimestampAsync(timestampMs, user: null, CancellationToken.None);
+        return Math.Min(latest, found?.Offset ?? latest);
+    }
+
+    /// <summary>Waits for a while until these records can be read. It completes at once unless they are in the bucket.</summary>
+    public async ValueTask LoadAsync(List<OpenRecord> records, TimeSpan timeout)
+    {
+        foreach (var (first, _) in RunsOf(records).TakeWhile(run => run.First < partition.Log.LocalStartOffset))
+        {
+            var read = partition.Log.Read(first, maxBytes: 1);
+            read.Slice?.Dispose();
+            if (read.Error == ErrorCode.None)
+                continue;
+
+            // A member whose records cannot be read would acquire them again at once, so a failure takes the time too.
+            if (
+                await (read.Loading ?? partition.HighWatermark).WaitForAsync(read.Loading is null ? long.MaxValue : 1, timeout)
+                != WaitOutcome.Reached
+            )
+                return;
+        }
     }
 
     /// <summary>Admits the next batches to the window, under its lock. Returns the errors of a consumer's read.</summary>
@@ -52,9 +75,8 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             return ErrorCode.None;
         }
         using var bytes = ReadFrom(position, window.Settings.Scan, out var read);
-        // Retention has just overtaken the window, which notices that next time.
         if (bytes is null)
-            return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
+            return ErrorOf(read);
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             var header = batch.Header;
@@ -86,7 +108,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         {
             if (read.Error == ErrorCode.None)
                 survey.SkipTo(Math.Max(survey.EndOffset, endOffset));
-            return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
+            return ErrorOf(read);
         }
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
@@ -104,10 +126,16 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return ErrorCode.None;
     }
 
+    /// <summary>The window only has to wait for records that are pending, and notices by itself those that retention has removed.</summary>
+    private static ErrorCode ErrorOf(in PartitionRead read) =>
+        read.Error == ErrorCode.OffsetOutOfRange || read.IsPending ? ErrorCode.None : read.Error;
+
     /// <summary>Null if the read has found no batch.</summary>
     private PooledBuffer? ReadFrom(long offset, ScanSettings settings, out PartitionRead read)
     {
         read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
+        if (read.Loading is { } loading && Interlocked.Exchange(ref _loading, loading) != loading)
+            _ = loading.Register(1, loaded);
         using var slice = read.Slice;
         if (slice is null)
             return null;
@@ -313,6 +341,9 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         using var cursor = new LogCursor(partition.Log, offset, bytesMax: 1);
         if (!cursor.MoveNext())
         {
+            // No replica can repair the bucket, and the records must not count as lost because it is away.
+            if (cursor.Error != ErrorCode.None && offset >= partition.Log.LogStartOffset && offset < partition.Log.LocalStartOffset)
+                throw new IOException($"{partition.TopicPartition} cannot be read from the bucket yet.");
             if (cursor.Error == ErrorCode.CorruptMessage)
                 partition.Faults.ReportDamage(offset);
             var mayRecover =

@@ -24,7 +24,7 @@ namespace LogCluster.Messaging.Queues;
 /// <para>A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens.</para>
 /// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
-public sealed class SharePartition
+public sealed class SharePartition : IOffsetWaiter
 {
     /// <summary>A busy queue looks this often for expired records. One that rests does so no more often.</summary>
     private const int TickMs = 1_000;
@@ -92,7 +92,7 @@ public sealed class SharePartition
     {
         (Group, Source, _services) = (group, partition, services);
         Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
-        Log = new(partition, services.Excerpts, services.Rules);
+        Log = new(partition, services.Excerpts, services.Rules, loaded: this);
         _feeder = new(Log, services.Runtime.Budgets.Queues);
         _state = new(this, services);
         _createdAt = services.Time.GetTimestamp();
@@ -191,6 +191,13 @@ public sealed class SharePartition
 
     /// <summary>Has the loop look for work, as after a step of the wall clock.</summary>
     public void Wake() => _watch.Wake();
+
+    void IOffsetWaiter.Signal(WaitOutcome outcome)
+    {
+        Offers.Advance(Offers.Current + 1);
+        _wakeConsumers?.Invoke();
+        Wake();
+    }
 
     /// <summary>Waits for a time, or until the share partition closes.</summary>
     public Task PauseAsync(TimeSpan pause) => _watch.PauseAsync(pause);

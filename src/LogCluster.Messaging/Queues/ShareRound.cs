@@ -161,6 +161,8 @@ public sealed class ShareRound : IOffsetWaiter
         {
             if (acknowledgements is not null)
                 outcome.AcknowledgeError = await acknowledgements;
+            if (outcome.Source?.Source.Log.View.HasRemotePart == true)
+                await outcome.Source.Log.LoadAsync(outcome.Taken!.Records, ShortWaitMax);
             if (delivery is not null)
                 Deliver(outcome, outcome.Source!, await delivery == ErrorCode.None);
             Invariant.Check(outcome.Acquired.Count == 0 || outcome.Error == ErrorCode.None);

@@ -51,11 +51,13 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
             (error, state) = await TruncateAsync(state, offset);
         if (error != ErrorCode.None)
             return (error, null, ShareState.None);
+        if (await FindStartOffsetAsync(state) is not { } startOffset)
+            return (ErrorCode.KafkaStorageError, null, ShareState.None);
         _loaded = (state.StateEpoch, state.Notes?.Serial ?? -1);
         FirstSerial = LastSerialOf(state) + 1;
         return (
             error,
-            WindowOf(state, divergence ?? log.LogEndOffset),
+            WindowOf(state, startOffset, divergence ?? log.LogEndOffset),
             state with
             {
                 Ranges = [],
@@ -89,12 +91,25 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         && !services.Declarations.IsDeclared(queue.Key.GroupId)
         && !(topic.Name == queue.Key.GroupId && services.Declarations.OwnsTopic(topic.Name));
 
+    /// <summary>Null if the log of a new group cannot be searched now.</summary>
+    private async ValueTask<long?> FindStartOffsetAsync(ShareState state)
+    {
+        try
+        {
+            return state.StartOffset >= 0
+                ? state.StartOffset
+                : await queue.Log.FirstOffsetAsync(queue.Group.Settings.OffsetReset, services.Runtime.WallClockMs);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
     /// <param name="endOffset">The state says nothing about the records from here on.</param>
-    private DeliveryWindow WindowOf(ShareState state, long endOffset)
+    private DeliveryWindow WindowOf(ShareState state, long startOffset, long endOffset)
     {
         var settings = queue.Group.Settings;
-        var startOffset =
-            state.StartOffset >= 0 ? state.StartOffset : queue.Log.FirstOffset(settings.OffsetReset, services.Runtime.WallClockMs);
         // The state may have been lost. But a group that is as old as its topic was served by each earlier leader.
         var isFirst =
             state is { Notes: null, StartOffset: < 0 }

@@ -3,6 +3,7 @@ using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Replication.InSync;
 
 namespace LogCluster.Messaging.Shipping;
 
@@ -11,6 +12,8 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
 {
     /// <summary>The first version with topic ids, so a new topic of the same name gives nothing.</summary>
     private const short FetchVersion = 13;
+
+    private const short ListOffsetsVersion = 9;
 
     /// <summary>Makes one attempt, and does not wait for records.</summary>
     /// <param name="lastEpoch">The leader epoch of the record before the offset, if it is known. It shows a truncation (KIP-320).</param>
@@ -27,6 +30,34 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
             return new(ErrorCode.NotLeaderOrFollower);
         return end.Offset >= 0 && end.Offset < offset ? new(ErrorCode.None) { Diverging = end } : fetched;
     }
+
+    /// <summary>
+    /// The high watermark, from a leader that knows it: all that was committed before this call is below. Null without such a leader.
+    /// </summary>
+    public Task<long?> FindHighWatermarkAsync(TopicPartition source) =>
+        router.CallAsync<long?>(
+            source,
+            async () =>
+                partitions.Find(source.Topic, source.Partition) is { IsLeader: true } led
+                    ? (await led.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Found?.Offset
+                    : null,
+            async leader =>
+            {
+                var wanted = new ListOffsetsRequest.ListOffsetsPartition
+                {
+                    PartitionIndex = source.Partition,
+                    Timestamp = OffsetQuery.Latest,
+                };
+                var request = new ListOffsetsRequest
+                {
+                    ReplicaId = NodeId.None.Value,
+                    Topics = [new() { Name = source.Topic, Partitions = [wanted] }],
+                };
+                using var response = await router.SendAsync(leader, request, ListOffsetsVersion);
+                return response.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.None } end] }] ? end.Offset : null;
+            },
+            unreachable: null
+        );
 
     /// <summary>Where a leader epoch ends in the log; null if the leader does not respond.</summary>
     private Task<OffsetAndEpoch?> FindEndAsync(TopicPartition source, LeaderEpoch epoch) =>
@@ -64,7 +95,7 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
             var bytes = new byte[read.LengthBytes];
             slice?.CopyTo(0, bytes);
             return new(
-                read.Error,
+                read.IsPending ? ErrorCode.None : read.Error,
                 partition.Log.LogStartOffset,
                 bytes,
                 read.AbortedTransactions?.Select(one => (one.ProducerId, one.FirstOffset))

@@ -48,6 +48,9 @@ public sealed partial record NodeConfig
     public IReadOnlyDictionary<string, ConfigValue> OfListeners { get; private init; } =
         ImmutableSortedDictionary<string, ConfigValue>.Empty;
 
+    /// <summary>The values for Kafka's plug-ins of tiered storage, by their full keys. No description of a node shows them.</summary>
+    public IReadOnlyDictionary<string, string> OfPlugIns { get; private init; } = TopicConfigs.NoOverrides;
+
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;
 
@@ -83,7 +86,17 @@ public sealed partial record NodeConfig
         {
             Ignored = [.. unlisted.Except(ofListeners).Select(value => value.Key)],
             OfListeners = ofListeners.ToImmutableSortedDictionary(value => value.Key, value => value, StringComparer.Ordinal),
+            OfPlugIns = unlisted
+                .Where(value => value.Key.Split('.') is ["rsm" or "rlmm", "config", ..])
+                .ToImmutableSortedDictionary(value => value.Key, value => value.Value!, StringComparer.Ordinal),
         };
+        if (config.RemoteLogStorageUrl is { Length: > 0 })
+        {
+            config = config
+                .WithDefault("remote.log.storage.system.enable", "true", "default of a node with a bucket")
+                .WithDefault("follower.fetch.last.tiered.offset.enable", "true", "default of a node with a bucket");
+        }
+
         return bySource[true].Aggregate(config, (sum, value) => sum.WithDefault(value.Key, value.Value!, value.Origin));
     }
 

@@ -85,11 +85,11 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
         return new TopicConfigs(node, good.ToImmutable()).Contradiction();
     }
 
-    /// <summary>Whether brokers of Kafka move old segments of a topic with these settings to tiered storage (KIP-405).</summary>
+    /// <summary>Whether brokers move old segments of a topic with these settings to tiered storage (KIP-405).</summary>
     public static bool IsTiered(IReadOnlyDictionary<string, string> overrides) => IsOn(overrides, "remote.storage.enable");
 
     /// <summary>
-    /// Refuses, with one sentence, a change that would make brokers of Kafka drop the remote records of a topic unasked (KIP-950).
+    /// Refuses, with one sentence, a change that would make brokers drop the remote records of a topic unasked (KIP-950).
     /// </summary>
     public static string? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> overrides) =>
         IsTiered(old) && !IsTiered(overrides) && !IsOn(overrides, "remote.log.delete.on.disable")
@@ -109,9 +109,30 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             return $"{stray} needs an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
         if (ExchangeSettings.Of(this)?.Contradiction() is { } contradiction)
             return contradiction;
-        return RemoteStorageEnable
-            ? "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
-            : overrides.Keys.Select(key => PortableTopicKeys.FaultOf(key, this)).FirstOrDefault(fault => fault is not null);
+        return (RemoteStorageEnable ? ContradictionOfTiering() : null)
+            ?? overrides.Keys.Select(key => PortableTopicKeys.FaultOf(key, this)).FirstOrDefault(fault => fault is not null);
+    }
+
+    private string? ContradictionOfTiering()
+    {
+        if (!node.RemoteLogStorageSystemEnable)
+            return "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.";
+        if (HasPolicy("compact"))
+            return "A compacted topic cannot have remote.storage.enable, because segments in the bucket never change.";
+        if (overrides.ContainsKey(ExchangeSettings.TypeKey))
+            return "An exchange cannot have remote.storage.enable, because it needs its pending messages on disk.";
+        return FaultOfLocal("retention.ms", RetentionMs, LocalRetentionMs, "remote.copy.lag.ms", RemoteCopyLagMs)
+            ?? FaultOfLocal("retention.bytes", RetentionBytes, LocalRetentionBytes, "remote.copy.lag.bytes", RemoteCopyLagBytes);
+    }
+
+    private string? FaultOfLocal(string key, long whole, long local, string lagKey, long lag)
+    {
+        if (RemoteLogCopyDisable && local != -2 && local != whole)
+            return $"With remote.log.copy.disable no segment leaves the disk early, so local.{key} ({local}) must be -2 or equal {key}.";
+        if (whole >= 0 && (local == -1 || local > whole))
+            return $"local.{key} ({local}) must not be more than {key} ({whole}).";
+        var inForce = local == -2 ? whole : local;
+        return inForce >= 0 && lag > inForce ? $"{lagKey} ({lag}) must not be more than the local retention ({inForce})." : null;
     }
 
     private static bool IsOfExchange(string key) => key.StartsWith(ExchangeSettings.KeyPrefix, StringComparison.Ordinal);

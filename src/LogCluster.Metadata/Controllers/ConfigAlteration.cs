@@ -150,6 +150,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return new Fault(ErrorCode.InvalidConfig, badValue);
         if (TopicConfigs.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values) is { } loss)
             return new Fault(ErrorCode.InvalidConfig, loss);
+        if (TieredTopics.FaultOfChange(topic, image.ConfigsOf(ConfigResource.Topic(topic)), values) is { } misuse)
+            return misuse;
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
             : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)

@@ -57,7 +57,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
                 ErrorCode.InvalidPartitions,
                 "An exchange keeps its partitions, or a cancellation would no longer meet its message."
             );
-        if (topic.IsInternal)
+        if (topic.IsInternal || topic.Name == TieredTopics.MetadataTopic)
         {
             return new Fault(
                 ErrorCode.InvalidPartitions,

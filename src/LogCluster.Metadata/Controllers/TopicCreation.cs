@@ -74,6 +74,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
         if (internalTopic?.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } badShape)
             return Reject(topic, badShape);
+        if (TieredTopics.FaultOfChange(topic.Name, TopicConfigs.NoOverrides, OverridesOf(topic)) is { } misuse)
+            return Reject(topic, misuse);
         if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
             return Reject(topic, forged);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)

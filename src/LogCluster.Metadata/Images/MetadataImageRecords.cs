@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
@@ -85,12 +86,26 @@ public static class MetadataImageRecords
     /// The records of an image for a cluster that is restored from copies of its disks. Every broker is fenced, so no node connects to the
     /// addresses of the original. Every partition is in doubt, because the copies are from different moments.
     /// </summary>
-    public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image)
+    public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image, Uuid copyId)
     {
         var builder = new MetadataImageBuilder();
         var fences = image.Brokers.Values.Select(broker => broker.ChangeRecord(fenced: 1));
         foreach (var record in Of(image).Concat(AfterMetadataLoss(image, replicasMin: 1)).Concat(fences))
             builder.Apply(record);
+
+        // The copy shares the bucket and the topic ids with its source, whose objects it must leave alone.
+        if (image.Configs.Values.Any(TopicConfigs.IsTiered))
+        {
+            builder.Apply(
+                new ConfigRecord
+                {
+                    ResourceType = ConfigResource.BrokerType,
+                    Name = "logcluster.remote.log.storage.copy.id",
+                    Value = $"{copyId}",
+                }
+            );
+        }
+
         return Of(builder.Build(image.NextOffset));
     }
 

@@ -1,6 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
@@ -33,11 +35,13 @@ public static class TopicSettings
             MinCompactionLagMs = topic.MinCompactionLagMs,
             MaxCompactionLagMs = topic.MaxCompactionLagMs,
             DeleteRetentionMs = topic.DeleteRetentionMs,
-            FlushMessages = topic.FlushMessages,
+            // Segments leave the disks once that topic has the record of their copy, so a power loss must not take it.
+            FlushMessages = named.Name == TieredTopics.MetadataTopic ? 1 : topic.FlushMessages,
             FlushMs = topic.FlushMs,
             FlushesInGroups = topic.FlushPolicy == "group",
             FileDeleteDelayMs = topic.FileDeleteDelayMs,
             ProducerIdExpirationMs = node.ProducerIdExpirationMs,
+            Tier = topic.RemoteStorageEnable && !compacts && exchange is null && BucketSettings.IsServed(node) ? TierOf(topic) : null,
         };
         var codec = CodecOf(topic.CompressionType);
         var validation = new BatchValidationOptions
@@ -64,6 +68,16 @@ public static class TopicSettings
                 ? ThrottledPartitions.Of(followed)
                 : ThrottledPartitions.All,
         };
+    }
+
+    /// <summary>A local retention of -2 is that of the whole log, and a lag of -1 is the local retention.</summary>
+    private static TierConfig TierOf(TopicConfigs topic)
+    {
+        var localMs = topic.LocalRetentionMs == -2 ? topic.RetentionMs : topic.LocalRetentionMs;
+        var localBytes = topic.LocalRetentionBytes == -2 ? topic.RetentionBytes : topic.LocalRetentionBytes;
+        var lagMs = topic.RemoteCopyLagMs < 0 ? localMs : topic.RemoteCopyLagMs;
+        var lagBytes = topic.RemoteCopyLagBytes < 0 ? localBytes : topic.RemoteCopyLagBytes;
+        return new(localMs, localBytes, lagMs, lagBytes, topic.RemoteLogCopyDisable);
     }
 
     /// <summary>Reads <c>compression.type</c>. Null for <c>producer</c>, which keeps each batch as its producer compressed it.</summary>

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Replication.InSync;
@@ -28,7 +29,7 @@ public sealed class DeletionService(RecordContext node)
         return partitions.ConvertAll(wanted =>
             denial is not null ? Refuse(denial.Code)
             : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
-            : TopicImage.IsNameOfInternal(topic) ? Refuse(ErrorCode.InvalidTopicException)
+            : TopicImage.IsNameOfInternal(topic) || topic == TieredTopics.MetadataTopic ? Refuse(ErrorCode.InvalidTopicException)
             : node.Partitions.IsOfQueue(topic) ? Refuse(ErrorCode.PolicyViolation)
             : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask()
         );

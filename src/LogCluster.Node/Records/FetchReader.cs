@@ -12,6 +12,9 @@ namespace LogCluster.Node.Records;
 /// </summary>
 internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Client client, FetchOptions options)
 {
+    /// <summary>Records from the bucket are copied into the response, so a fetch gets only so many.</summary>
+    private const int RemoteBytesMax = 8 << 20;
+
     public bool IsReplica => options.Replica != NodeId.None;
 
     private bool AlsoFromFollower => options.MayReadFromFollower && !IsReplica;
@@ -46,15 +49,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             var partition = target.Partition;
             if (partition is not { IsClosed: false })
                 target.Partition = partition = node.Partitions.Find(topic, target.Key.Partition);
+            var limitBytes = Math.Min(target.Wanted.BytesMax, bytesLeft);
+            if (target.FetchOffset < partition?.Log.LocalStartOffset)
+                limitBytes = Math.Min(limitBytes, RemoteBytesMax - round.RemoteBytes);
             var read = partition is null
                 ? PartitionRead.Failed(node.Partitions.WhyMissing(topic, target.Key.Partition))
-                : Read(
-                    partition,
-                    target,
-                    Math.Max(Math.Min(target.Wanted.BytesMax, bytesLeft), 0),
-                    minOneBatch: withRecords && round.TotalBytes == 0,
-                    isFirst
-                );
+                : Read(partition, target, Math.Max(limitBytes, 0), minOneBatch: withRecords && round.TotalBytes == 0, isFirst);
             round.Add(
                 target,
                 partition,
@@ -111,8 +111,13 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             limitBytes,
             minOneBatch,
             options.IsReadCommitted,
-            AlsoFromFollower
+            AlsoFromFollower,
+            client.Caller.Principal
         );
+
+        // The consumer gets no records yet, and no error: it asks for the same offset again.
+        if (read.IsPending)
+            return read with { Error = ErrorCode.None };
         if (read.Error != ErrorCode.OffsetOutOfRange || target.FetchOffset < partition.Log.LogStartOffset)
             return read;
         var mayLag = (replicas.Gate.IsInDoubt && partition.LeadsOthers) || !partition.IsLeader;
@@ -127,6 +132,14 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
     public void WakeOnNews(FetchTarget target, Partition partition, in PartitionRead read)
     {
+        // New records mean nothing to a reader in the bucket.
+        if (read.IsRemote)
+        {
+            if (read.Loading is { } loading)
+                target.WatchRecords(loading, 1);
+            return;
+        }
+
         var monitor = partition.Reading.MonitorFor(IsReplica);
         if (monitor is not null)
         {
@@ -175,6 +188,12 @@ public sealed class FetchRound(int targets) : IDisposable
 
     public long TotalBytes { get; private set; }
 
+    /// <summary>The part of them that comes from the bucket.</summary>
+    public int RemoteBytes { get; private set; }
+
+    /// <summary>A partition waits for a download.</summary>
+    public bool IsLoading { get; private set; }
+
     /// <summary>
     /// What counts for fetch.min.bytes. A partition with more than was read counts with its whole limit, which whole batches rarely fill.
     /// </summary>
@@ -195,7 +214,12 @@ public sealed class FetchRound(int targets) : IDisposable
         var hasBacklog = read.HasMore && TotalBytes > 0;
         AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.BytesMax) : read.LengthBytes;
         IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
-        IsUrgent |= isUrgent || read.Error != ErrorCode.None || read.Diverging is not null || read.PreferredReplica is not null;
+        RemoteBytes += read.IsRemote ? read.LengthBytes : 0;
+        IsLoading |= read.Loading is not null;
+
+        // Nor must a consumer spin while the bucket is away.
+        var hasFailed = read.Error != ErrorCode.None && read is not { IsRemote: true, Error: ErrorCode.KafkaStorageError };
+        IsUrgent |= isUrgent || hasFailed || read.Diverging is not null || read.PreferredReplica is not null;
     }
 
     /// <summary>The slices now belong to the response.</summary>

@@ -4,6 +4,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
@@ -14,7 +15,7 @@ namespace LogCluster.Node.Records;
 /// outlasts changes of both. Thread-safe.
 /// </summary>
 /// <param name="bytesMax"><c>fetch.max.bytes</c></param>
-public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int bytesMax)
+public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int bytesMax, LiveConfig config)
 {
     /// <summary>About a thousand partitions. A larger request needs memory from the budget even for a short wait.</summary>
     private const int SmallRequestBytesMax = 32 << 10;
@@ -63,7 +64,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
             var round = reader.Read(targets.CollectDue(), isFirst, withRecords: !isInDebt);
             try
             {
-                var left = wait.Time - node.Time.GetElapsedTime(started);
+                var waitTime = round.IsLoading && wait.Time < freeWait ? RemoteWait(wait.Time, freeWait) : wait.Time;
+                var left = waitTime - node.Time.GetElapsedTime(started);
                 var isEnough = round.AvailableBytes >= bytesMin || round.IsUrgent || isInDebt || targets.Count == 0;
                 if (!isEnough && wait.Time == TimeSpan.Zero && options.WaitMsMax > 0)
                     client.Connection.Mute.Extend(TimeSpan.FromMilliseconds(Math.Min(options.WaitMsMax, PauseMsMax)));
@@ -73,7 +75,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
                 if (wait.Time > ShortWaitMax && client.Connection.IsAbandoned)
                     return Complete(round, reader, client, options);
                 // A replica that is caught up fetches without end. Do not read again only to find nothing.
-                var isOver = targets.IsInterrupted || node.Time.GetElapsedTime(started) >= wait.Time;
+                var isOver = targets.IsInterrupted || node.Time.GetElapsedTime(started) >= waitTime;
                 if (isOver && round.Count == targets.Count && reader.IsUnchangedSince(round))
                     return Complete(round, reader, client, options);
                 if (isOver)
@@ -88,6 +90,10 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
             round.Dispose();
         }
     }
+
+    /// <summary>A client that asks for a short wait means new records. It would spin while old ones are downloaded.</summary>
+    private TimeSpan RemoteWait(TimeSpan wanted, TimeSpan freeWait) =>
+        TimeSpan.FromTicks(Math.Clamp(config.Current.RemoteFetchMaxWait.Ticks, wanted.Ticks, freeWait.Ticks));
 
     private async ValueTask WaitAsync(FetchReader reader, FetchRound round, FetchTargets targets, TimeSpan timeout)
     {

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Runtime;
@@ -97,11 +98,21 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
             // The batches of a topic follow each other, so a denial is audited once.
             if (checkedTopic != batch.Topic)
                 denial = ofTransaction ?? access.CheckTopic(AclOperation.Write, batch.Topic.IsById, batch.Topic.Id, batch.Topic.Name);
+            denial ??= CheckRemoteMetadata(access, batch);
             checkedTopic = batch.Topic;
             if (denial is not null)
                 batch.Result = ProduceResult.Refused(denial.Code);
         }
     }
+
+    /// <summary>
+    /// Brokers of Kafka write there as ordinary producers. But such a record can hide or delete the records of any topic.
+    /// </summary>
+    private Fault? CheckRemoteMetadata(Access access, ProducedBatch batch) =>
+        node.Partitions.Find(batch.Topic, batch.Partition)?.TopicPartition.Topic == TieredTopics.MetadataTopic
+        && access.Check(AclOperation.ClusterAction, Resource.Cluster) is not null
+            ? Resource.Topic(TieredTopics.MetadataTopic).Denial
+            : null;
 
     private async ValueTask VerifyAndAppendAsync(ProduceCall call, ProducedTransaction transaction)
     {

@@ -175,6 +175,8 @@ internal sealed partial class ReplicaFetcher(
     {
         if (!followed.Partition.IsSynced)
             return SyncMax;
+        if (followed.IsSeekingBucket)
+            return ThrottlePause;
         var left = followed.Backoff.Left;
         return left < ThrottlePause && IsThrottled(followed.Partition) && !followed.IsCaughtUp && quota.IsExceeded ? ThrottlePause : left;
     }
@@ -325,8 +327,15 @@ internal sealed partial class ReplicaFetcher(
     {
         if (answer.ErrorCode == ErrorCode.OffsetOutOfRange)
             return answer.ErrorCode;
-        // Only a leader of Kafka responds so, and no retry helps: the operator has to learn of it.
-        if (answer.ErrorCode == ErrorCode.OffsetMovedToTieredStorage)
+        if (MustStartFromBucket(followed, answer))
+        {
+            followed.HasSoughtBucket = followed.IsSeekingBucket = true;
+            _ = StartFromBucketAsync(followed, isOnlyWay: answer.ErrorCode != ErrorCode.None);
+            return ErrorCode.None;
+        }
+
+        // This node has no bucket, and no retry helps: the operator has to learn of it.
+        if (answer.ErrorCode == ErrorCode.OffsetMovedToTieredStorage && !followed.Partition.Log.Config.IsTiered)
             return Report(followed, new FollowOutcome(answer.ErrorCode));
         if (answer.ErrorCode != ErrorCode.None)
         {
@@ -346,6 +355,66 @@ internal sealed partial class ReplicaFetcher(
             quota.Record(answer.Records.Length);
         followed.IsCaughtUp = diverging is null && followed.Partition.Log.LogEndOffset >= answer.HighWatermark;
         return Report(followed, outcome);
+    }
+
+    /// <summary>The leader's disk lacks the next records, or an empty replica can save copying what the bucket has.</summary>
+    private bool MustStartFromBucket(FollowedPartition followed, FetchResponse.PartitionData answer)
+    {
+        var log = followed.Partition.Log;
+        if (!log.Config.IsTiered || followed.IsSeekingBucket)
+            return false;
+        return answer.ErrorCode == ErrorCode.OffsetMovedToTieredStorage
+            || (
+                settings.SkipsCopied
+                && !followed.HasSoughtBucket
+                && answer.ErrorCode == ErrorCode.None
+                && answer.HighWatermark > log.LogEndOffset
+                && log.LogEndOffset == log.LogStartOffset
+                && !followed.Partition.Leadership.InSyncReplicas.Contains(source.Self)
+            );
+    }
+
+    /// <summary>Runs beside the loop, because the bucket may be slow. The partition is not fetched meanwhile.</summary>
+    private async Task StartFromBucketAsync(FollowedPartition followed, bool isOnlyWay)
+    {
+        var (partition, name) = (followed.Partition, followed.Partition.TopicPartition);
+        try
+        {
+            var logStart = await source.FindAsync(name, followed.Epoch, OffsetQuery.Earliest);
+            var localStart = await source.FindAsync(name, followed.Epoch, OffsetQuery.EarliestLocal);
+            if (logStart is null || localStart is null || partition.Log.Tier.Remote is not { } remote)
+                throw new IOException("its leader or its settings are changing");
+            var start = await remote.FindStartAsync(
+                offsetMin: Math.Max(localStart.Value, Math.Max(logStart.Value, partition.Log.LogEndOffset) + 1),
+                prefersLatest: settings.SkipsCopied,
+                epoch => source.FindEndOfEpochAsync(name, followed.Epoch, epoch)
+            );
+            if (start is null && isOnlyWay)
+                throw new IOException($"no segment in the bucket ends at or after offset {localStart}");
+            if (
+                start is not null
+                && partition.Following.StartBehindRemotePart(followed.Epoch, logStart.Value, start).Error == ErrorCode.None
+            )
+                LogStartedFromBucket(name, start.Offset);
+        }
+        catch (IOException e)
+        {
+            if (!isOnlyWay || _isStopping)
+                return;
+            await Task.Delay(settings.BackoffMax, time);
+            if (followed.FailureLoggedAt is { } loggedAt && time.GetElapsedTime(loggedAt) < FailureLogInterval)
+                return;
+            followed.FailureLoggedAt = time.GetTimestamp();
+            LogStartFromBucketFailed(name, e.Message);
+        }
+        catch (Exception e)
+        {
+            failed(partition, e);
+        }
+        finally
+        {
+            followed.IsSeekingBucket = false;
+        }
     }
 
     private ErrorCode Report(FollowedPartition followed, in FollowOutcome outcome)
@@ -500,31 +569,22 @@ internal sealed partial class ReplicaFetcher(
     [LoggerMessage(
         EventId = EventIds.LeaderTiered,
         Level = LogLevel.Error,
-        Message = "Leader {Leader} has moved {Partition} at offset {Offset} to tiered storage, which LogCluster cannot read. "
-            + "This replica stays out of the ISR: move it to a broker of Kafka"
+        Message = "Leader {Leader} has moved {Partition} at offset {Offset} to tiered storage, but this node has no bucket. "
+            + "This replica stays out of the ISR: give the node the bucket of its leader, or move the replica"
     )]
     private partial void LogLeaderTiered(NodeId leader, TopicPartition partition, long offset);
-}
 
-/// <summary>A partition that a fetcher follows under one leader epoch. Belongs to the fetcher.</summary>
-internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, Backoff backoff)
-{
-    public Partition Partition => partition;
+    [LoggerMessage(
+        EventId = EventIds.StartedFromBucket,
+        Level = LogLevel.Information,
+        Message = "This replica of {Partition} begins at offset {Offset}, because the bucket has the records before"
+    )]
+    private partial void LogStartedFromBucket(TopicPartition partition, long offset);
 
-    /// <summary>Under another epoch the partition gets another assignment, maybe to another fetcher.</summary>
-    public LeaderEpoch Epoch => epoch;
-
-    public Backoff Backoff => backoff;
-
-    /// <summary>The offset of the last fetch, answered or not.</summary>
-    public long FetchOffset { get; set; } = -1;
-
-    /// <summary>True if the replica had every committed record after the last response.</summary>
-    public bool IsCaughtUp { get; set; }
-
-    /// <summary>True if the replica's log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
-    public bool HasFailed { get; set; }
-
-    /// <summary>When the log last named the failure that goes on; null after a success.</summary>
-    public long? FailureLoggedAt { get; set; }
+    [LoggerMessage(
+        EventId = EventIds.StartFromBucketFailed,
+        Level = LogLevel.Warning,
+        Message = "This replica of {Partition} needs the bucket to catch up, and stays out of the ISR for now: {Reason}"
+    )]
+    private partial void LogStartFromBucketFailed(TopicPartition partition, string reason);
 }

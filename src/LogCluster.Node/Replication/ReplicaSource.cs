@@ -15,6 +15,10 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
 
     private const short ListOffsetsVersion = 9;
 
+    private const short OffsetForLeaderEpochVersion = 4;
+
+    public NodeId Self => self;
+
     public NodeId Source => source;
 
     /// <summary>
@@ -93,7 +97,28 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         return (await first, await last) is ({ } start, { } end) ? (start, end) : null;
     }
 
-    private async Task<long?> FindAsync(TopicPartition partition, LeaderEpoch epoch, long query)
+    /// <summary>Where an epoch ends in the leader's log (KIP-101). Throws <see cref="IOException"/>, also if it no longer leads.</summary>
+    public async Task<OffsetAndEpoch> FindEndOfEpochAsync(TopicPartition partition, LeaderEpoch current, LeaderEpoch epoch)
+    {
+        var wanted = new OffsetForLeaderEpochRequest.OffsetForLeaderPartition
+        {
+            Partition = partition.Partition,
+            CurrentLeaderEpoch = current.Value,
+            LeaderEpoch = epoch.Value,
+        };
+        var request = new OffsetForLeaderEpochRequest
+        {
+            ReplicaId = self.Value,
+            Topics = [new() { Topic = partition.Topic, Partitions = [wanted] }],
+        };
+        using var response = await client.SendAsync(Address, request, OffsetForLeaderEpochVersion, settings.Timeout);
+        return response.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.None } end] }]
+            ? new OffsetAndEpoch(end.EndOffset, new(end.LeaderEpoch))
+            : throw new IOException($"broker {source} no longer leads");
+    }
+
+    /// <summary>One of the offsets of <see cref="OffsetQuery"/>; null when that broker no longer leads.</summary>
+    public async Task<long?> FindAsync(TopicPartition partition, LeaderEpoch epoch, long query)
     {
         var request = new ListOffsetsRequest
         {
@@ -146,6 +171,9 @@ internal sealed record FetcherSettings(
     TimeSpan Timeout
 )
 {
+    /// <summary>An empty replica of a tiered log copies only what the bucket lacks (KIP-1023).</summary>
+    public bool SkipsCopied { get; init; }
+
     public static FetcherSettings From(NodeConfig config) =>
         new(
             (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
@@ -156,5 +184,8 @@ internal sealed record FetcherSettings(
             config.ReplicaFetchWaitMax,
             config.ReplicaFetchBackoff,
             config.ReplicaSocketTimeout
-        );
+        )
+        {
+            SkipsCopied = config.FollowerFetchLastTieredOffsetEnable,
+        };
 }

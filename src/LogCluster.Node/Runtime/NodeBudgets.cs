@@ -58,6 +58,9 @@ public sealed record NodeBudgets(
     /// <summary>For exchanges, queues, bindings, channels and consumers. When it is used up, clients get no more of them.</summary>
     public required MemoryBudget AmqpObjects { get; init; }
 
+    /// <summary>For what was downloaded from the bucket. When it is used up, readers of old records take turns.</summary>
+    public required MemoryBudget Downloads { get; init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -76,6 +79,7 @@ public sealed record NodeBudgets(
             AmqpDeliveries,
             AmqpTemporary,
             AmqpObjects,
+            Downloads,
         ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
@@ -103,6 +107,7 @@ public sealed record NodeBudgets(
             AmqpDeliveries = new("AMQP deliveries", responseBytes / 2),
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
+            Downloads = new("downloads from the bucket", Math.Min(ResponseBytesMax, memoryBytes / 8)),
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),
         };

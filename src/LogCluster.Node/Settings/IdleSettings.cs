@@ -12,7 +12,11 @@ public sealed class IdleSettings(ILogger logger)
     private KeyValuePair<string, string>[] _dynamic = [];
 
     public void LogStatic(NodeConfig config) =>
-        Log([.. config.Ignored, .. OfNoListener(config), .. config.Given.Select(given => given.Key)]);
+        Log([
+            .. config.Ignored.Where(key => !BucketSettings.Uses(config, key)),
+            .. OfNoListener(config),
+            .. config.Given.Select(given => given.Key),
+        ]);
 
     /// <summary>Names only the keys whose dynamic value is new since the last call.</summary>
     public void LogDynamic(NodeConfig config)

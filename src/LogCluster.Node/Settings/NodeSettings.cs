@@ -41,6 +41,9 @@ public sealed record NodeSettings(
     /// <summary><c>logcluster.journal.bytes.max</c></summary>
     public long JournalBytesMax { get; private init; }
 
+    /// <summary>Where old segments go; null on a node that serves no tiered log.</summary>
+    public BucketSettings? Bucket { get; private init; }
+
     public int RecoveryThreads { get; private init; }
 
     /// <summary>Relative paths in the configuration are below it.</summary>
@@ -201,6 +204,7 @@ public sealed record NodeSettings(
             InterBrokerListener = (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
             JournalBytesMax = config.JournalBytesMax,
             RecoveryThreads = config.NumRecoveryThreadsPerDataDir,
+            Bucket = isBroker ? BucketSettings.From(config, baseDirectory) : null,
             BaseDirectory = baseDirectory,
         };
         return ListenerRules.FaultOf(settings, config) is { } misfit ? throw new BrokerConfigurationException(misfit) : settings;

@@ -120,7 +120,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         var doneBelow = share.StoredStartOffset;
         if (keepMs < 0 || doneBelow <= Log.LogStartOffset)
             return;
-        var firstKept = Log.FindByTimestamp(Math.Max(0, node.Runtime.WallClockMs - keepMs))?.Offset ?? doneBelow;
+        var firstKept = Log.Tier.FindEndOfOlder(Math.Max(0, node.Runtime.WallClockMs - keepMs)) ?? doneBelow;
         if (firstKept > Log.LogStartOffset)
             _ = share.Source.DeleteBelow(Math.Min(doneBelow, firstKept));
     }

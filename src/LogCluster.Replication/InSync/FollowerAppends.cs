@@ -158,6 +158,31 @@ public sealed class FollowerAppends
         return outcome;
     }
 
+    /// <summary>Empties the log, and goes on where a segment in the bucket ends (KIP-405). Does nothing if the log has got there.</summary>
+    public FollowOutcome StartBehindRemotePart(LeaderEpoch epoch, long leaderStartOffset, ReplicaStart start)
+    {
+        lock (_lock)
+        {
+            if (!_core.Follows(epoch) || !Log.Config.IsTiered)
+                return new(ErrorCode.FencedLeaderEpoch);
+            if (start.Offset <= Log.LogEndOffset)
+                return new(ErrorCode.None);
+            try
+            {
+                Log.StartBehindRemotePart(leaderStartOffset, start, _context.WallClockMs);
+                _core.OnRestarted(start.Offset);
+                _partition.PublishHighWatermark();
+            }
+            catch (Exception e) when (e is IOException or ObjectDisposedException)
+            {
+                return FailToFollow(e);
+            }
+        }
+
+        _partition.SignalChange();
+        return new(ErrorCode.None);
+    }
+
     private FollowOutcome Restart(long offset)
     {
         var end = Log.LogEndOffset;

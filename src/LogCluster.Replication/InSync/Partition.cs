@@ -42,7 +42,7 @@ public sealed class Partition
         Transactions = new TransactionVerification(log);
         _settings = settings;
         _context = context;
-        HighWatermark = new OffsetMonitor(context.Time, Math.Clamp(highWatermark, log.LogStartOffset, log.LogEndOffset));
+        HighWatermark = new OffsetMonitor(context.Time, Math.Clamp(highWatermark, log.LocalStartOffset, log.LogEndOffset));
         log.OnHighWatermarkAdvanced(HighWatermark.Current);
         var parameters = new ReplicaParameters(
             context.Self,
@@ -423,9 +423,10 @@ public sealed class Partition
     }
 
     /// <summary>Applies retention, and returns the number of deleted segments. Throws <see cref="IOException"/>.</summary>
-    public int DeleteOldSegments(long wallClockMs)
+    /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
+    public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false)
     {
-        var deleted = Log.Retention.DeleteOldSegments(HighWatermark.Current, wallClockMs);
+        var deleted = Log.Retention.DeleteOldSegments(HighWatermark.Current, wallClockMs, isShortOfSpace);
         if (deleted > 0)
             NotifyWatches();
         return deleted;

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Records;
 using LogCluster.Storage;
@@ -20,15 +21,18 @@ public sealed class PartitionReads
 
     /// <summary>
     /// Reads for a consumer: below the high watermark, or with <paramref name="readCommitted"/> below the last stable offset. A follower
-    /// serves consumers only with <paramref name="alsoFromFollower"/> (KIP-392), up to the high watermark that it knows.
+    /// serves consumers only with <paramref name="alsoFromFollower"/> (KIP-392), up to the high watermark that it knows. Records in the
+    /// bucket may be <see cref="PartitionRead.IsPending"/>.
     /// </summary>
+    /// <param name="user">Its share of the memory pays for downloads; null for the node's own work.</param>
     public PartitionRead Read(
         long offset,
         LeaderEpoch currentEpoch,
         int bytesMax,
         bool minOneBatch,
         bool readCommitted,
-        bool alsoFromFollower = false
+        bool alsoFromFollower = false,
+        Principal? user = null
     )
     {
         if (Check(currentEpoch, alsoFromFollower) is var fault and not ErrorCode.None)
@@ -39,13 +43,15 @@ public sealed class PartitionReads
         _context.Interleave?.Invoke();
         try
         {
-            var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted);
-            if (read.Error != ErrorCode.None)
-                return Fail(read, offset);
-            return new PartitionRead(ErrorCode.None, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)
+            var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted, user);
+            if (read.Error != ErrorCode.None && !read.IsPending)
+                return read.IsRemote ? PartitionRead.Failed(read.Error) with { IsRemote = true } : Fail(read, offset);
+            return new PartitionRead(read.Error, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)
             {
                 AbortedTransactions = readCommitted ? read.AbortedTransactions ?? [] : null,
-                HasMore = read.NextOffset < end,
+                HasMore = !read.IsPending && read.NextOffset < end,
+                IsRemote = read.IsRemote,
+                Loading = read.Loading,
             };
         }
         catch (IOException e)
@@ -58,7 +64,8 @@ public sealed class PartitionReads
     /// Reads for another replica, up to the end of the log. A replica whose log diverges from this one learns where instead (KIP-595). With
     /// <paramref name="noteProgress"/> the fetch says that the replica has everything below its offset. Errors beside those of a consumer:
     /// UNKNOWN_LEADER_EPOCH when the metadata here does not have the replica yet, NOT_LEADER_OR_FOLLOWER for a fetch under an earlier
-    /// broker epoch, OFFSET_OUT_OF_RANGE when this log does not know the replica's last epoch.
+    /// broker epoch, OFFSET_OUT_OF_RANGE when this log does not know the replica's last epoch, OFFSET_MOVED_TO_TIERED_STORAGE below
+    /// the local start offset.
     /// </summary>
     public PartitionRead ReadAsReplica(in ReplicaFetch fetch, int bytesMax, bool minOneBatch, bool noteProgress)
     {
@@ -86,6 +93,10 @@ public sealed class PartitionReads
 
             _context.Interleave?.Invoke();
             var read = Log.ReadChecked(fetch.Offset, bytesMax, long.MaxValue, minOneBatch);
+
+            // A follower of Kafka takes the log start offset from this response.
+            if (read.IsPending)
+                return found with { Error = read.Error };
             if (read.Error != ErrorCode.None)
                 return Fail(read, fetch.Offset);
             // Another leader may have taken over meanwhile, and replaced the records.
@@ -168,9 +179,15 @@ public sealed class PartitionReads
     /// Finds the first record at or after a time, or an offset of <see cref="OffsetQuery"/>. A consumer sees records below the high
     /// watermark, with <paramref name="readCommitted"/> below the last stable offset; a replica sees the whole log. Null when there is no
     /// such record. OFFSET_NOT_AVAILABLE from a new leader that does not know yet how far the log is committed (KIP-207). Throws
-    /// <see cref="IOException"/>.
+    /// <see cref="IOException"/>. Only a search in the bucket waits, and can be cancelled.
     /// </summary>
-    public ErrorCode FindOffset(long timestamp, bool readCommitted, bool forReplica, out FoundRecord? found)
+    public async ValueTask<(ErrorCode Error, FoundRecord? Found)> FindOffsetAsync(
+        long timestamp,
+        bool readCommitted,
+        bool forReplica,
+        Principal? user = null,
+        CancellationToken cancellation = default
+    )
     {
         var highWatermark = _partition.HighWatermark.Current;
         var limit =
@@ -181,24 +198,28 @@ public sealed class PartitionReads
             !forReplica && _partition.Leader is { } leader && leader.EpochStartOffset > highWatermark
                 ? ErrorCode.OffsetNotAvailable
                 : ErrorCode.None;
-        found = null;
+        var (view, copiedEnd) = (Log.View, Log.Tier.CopiedEndOffset);
         switch (timestamp)
         {
             case OffsetQuery.Latest:
-                found = unknown == ErrorCode.None ? new FoundRecord(limit, -1, _partition.Leadership.Epoch) : null;
-                return unknown;
-            case OffsetQuery.Earliest or OffsetQuery.EarliestLocal:
-                found = new FoundRecord(Log.LogStartOffset, -1, Log.LeaderEpochs.EpochAt(Log.LogStartOffset));
-                return ErrorCode.None;
-            case OffsetQuery.LatestTiered or OffsetQuery.EarliestPendingUpload:
-                return ErrorCode.None;
+                return (unknown, unknown == ErrorCode.None ? new FoundRecord(limit, -1, _partition.Leadership.Epoch) : null);
+            case OffsetQuery.Earliest:
+                return (ErrorCode.None, At(view.LogStartOffset));
+            case OffsetQuery.EarliestLocal:
+                return (ErrorCode.None, At(view.LocalStartOffset));
+            case OffsetQuery.LatestTiered:
+                return (ErrorCode.None, copiedEnd > view.LogStartOffset ? At(copiedEnd - 1) : null);
+            case OffsetQuery.EarliestPendingUpload:
+                return (ErrorCode.None, copiedEnd < 0 ? null : At(Math.Max(copiedEnd, view.LogStartOffset)));
         }
 
-        found = timestamp == OffsetQuery.MaxTimestamp ? Log.FindMaxTimestamp() : Log.FindByTimestamp(timestamp);
-        if (found is { } place && place.Offset < limit)
-            return ErrorCode.None;
-        found = null;
-        return unknown;
+        var found =
+            timestamp == OffsetQuery.MaxTimestamp
+                ? await Log.Tier.FindMaxTimestampAsync(user, cancellation)
+                : await Log.Tier.FindByTimestampAsync(timestamp, user, cancellation);
+        return found?.Offset < limit ? (ErrorCode.None, found) : (unknown, null);
+
+        FoundRecord At(long offset) => new(offset, -1, Log.LeaderEpochs.EpochAt(offset));
     }
 
     /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
@@ -252,6 +273,15 @@ public readonly record struct PartitionRead(
 
     /// <summary>The reader may see more records than the slice has: it ends at the limit of bytes, or with its segment.</summary>
     public bool HasMore { get; init; }
+
+    /// <inheritdoc cref="ReadResult.IsRemote"/>
+    public bool IsRemote { get; init; }
+
+    /// <inheritdoc cref="ReadResult.IsPending"/>
+    public bool IsPending => IsRemote && Error == ErrorCode.OffsetMovedToTieredStorage;
+
+    /// <inheritdoc cref="ReadResult.Loading"/>
+    public OffsetMonitor? Loading { get; init; }
 
     /// <summary>True if a batch of this read with read_committed belongs to an aborted transaction.</summary>
     public bool IsAborted(RecordBatchHeader batch) =>

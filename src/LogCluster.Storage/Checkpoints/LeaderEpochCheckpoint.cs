@@ -10,12 +10,13 @@ public static class LeaderEpochCheckpoint
     /// <summary>
     /// Reads the leader epochs of a log. Null when the file is missing or damaged; the epochs are then rebuilt from the batches of the log.
     /// </summary>
-    public static List<EpochStart>? Read(IDisk disk, string partitionDirectory)
+    public static List<EpochStart>? Read(IDisk disk, string partitionDirectory) =>
+        disk.TryReadHint(Path.Combine(partitionDirectory, FileName)) is { } text ? TryParse(text) : null;
+
+    /// <summary>Reads the content of the file; null if it is damaged.</summary>
+    public static List<EpochStart>? TryParse(string text)
     {
-        if (
-            disk.TryReadHint(Path.Combine(partitionDirectory, FileName)) is not { } text
-            || CheckpointText.TryParse(text, 2) is not { } lines
-        )
+        if (CheckpointText.TryParse(text, 2) is not { } lines)
             return null;
         var entries = new List<EpochStart>();
         foreach (var line in lines)
@@ -31,15 +32,14 @@ public static class LeaderEpochCheckpoint
         return entries;
     }
 
-    /// <summary>
-    /// Writes the leader epochs of a log. Not durable until file and directory are flushed, as the epochs can be rebuilt from the log.
-    /// </summary>
-    public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries) =>
-        disk.ReplaceText(
-            Path.Combine(partitionDirectory, FileName),
-            CheckpointText.Format([.. entries.Select(entry => $"{entry.Epoch} {entry.StartOffset}")]),
-            durable: false
-        );
+    /// <summary>Writes the leader epochs of a log.</summary>
+    /// <param name="durable">Otherwise file and directory are flushed later, as the epochs can be rebuilt from the log.</param>
+    public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries, bool durable = false) =>
+        disk.ReplaceText(Path.Combine(partitionDirectory, FileName), Format(entries), durable);
+
+    /// <summary>The content of the file.</summary>
+    public static string Format(IEnumerable<EpochStart> entries) =>
+        CheckpointText.Format([.. entries.Select(entry => $"{entry.Epoch} {entry.StartOffset}")]);
 }
 
 /// <summary>The offset of the first record of a leader epoch, which may not be written yet.</summary>

@@ -54,7 +54,7 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
     {
         var truncations = log.Swaps.Truncations;
         var rule = new Rule(finished, EndOffsetOf(finished, limits), log.LeaderEpochs);
-        for (var offset = Math.Max(finished.StartOffset, log.LogStartOffset); offset < rule.EndOffset && !log.IsMoving; )
+        for (var offset = Math.Max(finished.StartOffset, log.LocalStartOffset); offset < rule.EndOffset && !log.IsMoving; )
         {
             var isShort = limits.IsShortOfSpace();
             var view = log.View;

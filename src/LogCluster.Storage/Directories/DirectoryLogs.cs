@@ -26,6 +26,9 @@ internal sealed class DirectoryLogs
 
     public string Path { get; }
 
+    /// <inheritdoc cref="LogDirectoryOptions.HasBucket"/>
+    public bool HasBucket { get; init; }
+
     public bool IsOffline => Disk.Fault is not null;
 
     public LogCheckpoints Checkpoints { get; }
@@ -71,7 +74,9 @@ internal sealed class DirectoryLogs
             config,
             new LogOpenOptions
             {
-                LogStartOffset = Checkpoints.LogStartOffsetOf(partition),
+                LogStartOffset = Checkpoints.LogStartOffsetOf(partition) ?? 0,
+                HasLogStartOffset = Checkpoints.LogStartOffsetOf(partition) is not null,
+                MayBeTiered = HasBucket && partition != MetadataPartition,
                 RecoveryPoint = Checkpoints.RecoveryPointOf(partition),
                 HighWatermark = Checkpoints.HighWatermarks.GetValueOrDefault(partition),
                 CompactedOffset = Checkpoints.CompactedOffsetOf(partition),

@@ -111,6 +111,8 @@ public sealed class FutureLogs
             new LogOpenOptions
             {
                 LogStartOffset = future.LogStartOffset,
+                HasLogStartOffset = true,
+                MayBeTiered = future.View.HasRemotePart,
                 RecoveryPoint = future.RecoveryPoint,
                 WasCleanlyClosed = true,
                 WallClockMs = wallClockMs,

@@ -45,7 +45,8 @@ internal sealed class LogCheckpoints
 
     public long RecoveryPointOf(TopicPartition partition) => _recoveryPoints.GetValueOrDefault(partition);
 
-    public long LogStartOffsetOf(TopicPartition partition) => _logStarts.GetValueOrDefault(partition);
+    /// <summary>Null for a log that had no entry.</summary>
+    public long? LogStartOffsetOf(TopicPartition partition) => _logStarts.TryGetValue(partition, out var offset) ? offset : null;
 
     /// <summary>Returns the offset up to which a log was compacted; null if it never was.</summary>
     public long? CompactedOffsetOf(TopicPartition partition) => _cleaned.TryGetValue(partition, out var offset) ? offset : null;
@@ -63,7 +64,7 @@ internal sealed class LogCheckpoints
             var (logs, unopened) = (_logs(), _unopened());
             lock (_writing)
             {
-                var starts = logs.Where(log => log.LogStartOffset > log.View.BaseOffset)
+                var starts = logs.Where(log => log.LogStartOffset != log.View.BaseOffset || log.Config.IsTiered)
                     .Select(log => KeyValuePair.Create(log.Partition, log.LogStartOffset))
                     .ToList();
                 Write(

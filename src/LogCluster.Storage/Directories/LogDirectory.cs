@@ -37,7 +37,7 @@ public sealed class LogDirectory : IDisposable
         Meta = MetaProperties.Read(disk, path);
         _shutdown = new CleanShutdown(disk, path, options.RecoveryThreads);
         _disk = new WatchedDisk(disk, _ => observer?.OnFailed(this), () => observer?.OnFull(this), _shutdown.BeforeChange);
-        _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer);
+        _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer) { HasBucket = options.HasBucket };
         Journal = new LogJournal(_disk, path, options.JournalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
         Futures = new FutureLogs(_logs, Journal);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);

@@ -9,6 +9,9 @@ public sealed record LogDirectoryOptions
     /// <summary>Other settings for the logs of these topics.</summary>
     public IReadOnlyDictionary<string, LogConfig>? TopicConfigs { get; init; }
 
+    /// <summary>The node serves tiered logs, so a log may start before its first segment.</summary>
+    public bool HasBucket { get; init; }
+
     /// <summary>Wall clock.</summary>
     public long WallClockMs { get; init; }
 

@@ -1,4 +1,5 @@
 using LogCluster.Core.Buffers;
+using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage.Directories;
 
@@ -63,7 +64,7 @@ public sealed class LogMove
         if (slice is null)
         {
             // The log was truncated at this moment, and the next step truncates the copy.
-            return read.Error == ErrorCode.OffsetOutOfRange ? ErrorCode.None : read.Error;
+            return read.Error == ErrorCode.OffsetOutOfRange || read.IsPending ? ErrorCode.None : read.Error;
         }
 
         bytes = slice.Length;
@@ -96,7 +97,9 @@ public sealed class LogMove
     {
         _future.Config = Log.Config with { DeletesByRetention = false, FlushMessages = long.MaxValue, FlushesInGroups = false };
         var startOffset = Log.LogStartOffset;
-        if (startOffset < _future.LogStartOffset || startOffset > _future.LogEndOffset)
+        if (Log.View.HasRemotePart && (startOffset < _future.LogStartOffset || _future.LogEndOffset < Log.LocalStartOffset))
+            StartBehindRemotePart(wallClockMs);
+        else if (startOffset < _future.LogStartOffset || startOffset > _future.LogEndOffset)
             _future.TruncateFullyAndStartAt(startOffset, wallClockMs);
         for (var end = FindSharedEnd(); end < _future.LogEndOffset; end = FindSharedEnd())
             _future.TruncateTo(end, wallClockMs);
@@ -109,6 +112,19 @@ public sealed class LogMove
         // The copy has no readers, and the end of the move flushes it. So neither file.delete.delay.ms nor flush.ms applies to it.
         _future.Retention.PurgeDeleted(long.MaxValue);
         _future.FlushIfDue(monotonicMs: 0);
+    }
+
+    /// <summary>The copy gets only what the disk has, with the producers and the epochs at its start.</summary>
+    private void StartBehindRemotePart(long wallClockMs)
+    {
+        var (view, epochs, _) = Log.Tier.Snapshot();
+        var snapshot = new SegmentFile(Log.Directory, view.BaseOffset, SegmentFile.Snapshot).Path;
+        var start = new ReplicaStart(
+            view.BaseOffset,
+            [.. epochs.Where(entry => entry.StartOffset < view.BaseOffset)],
+            Log.Disk.FileExists(snapshot) ? Log.Disk.ReadAllBytes(snapshot) : []
+        );
+        _future.StartBehindRemotePart(Math.Min(view.LogStartOffset, view.BaseOffset), start, wallClockMs);
     }
 
     /// <summary>

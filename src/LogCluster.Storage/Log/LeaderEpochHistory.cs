@@ -26,6 +26,9 @@ public sealed class LeaderEpochHistory
         _entries = [.. entries];
     }
 
+    /// <summary>Each change is durable at once. A tiered log needs that, as its disk no longer shows the old epochs.</summary>
+    internal bool IsDurable { get; set; }
+
     /// <summary>The epochs with their first offsets. Both ascend.</summary>
     public IReadOnlyList<EpochStart> Entries => _entries;
 
@@ -183,7 +186,7 @@ public sealed class LeaderEpochHistory
     {
         try
         {
-            LeaderEpochCheckpoint.Write(_disk, _directory, entries);
+            LeaderEpochCheckpoint.Write(_disk, _directory, entries, IsDurable);
             (_isUnflushed, _isEndUnwritten) = (true, false);
         }
         catch (IOException fault) when (_mayStayStale && !DeviceFault.Is(fault))

@@ -13,6 +13,7 @@ internal sealed class LocalLog
     private volatile bool _failed;
     private volatile bool _closed;
     private long _compactedOffset = -1;
+    private long _copiedEndOffset = -1;
 
     public LocalLog(IDisk disk, string directory, TopicPartition partition, LogConfig config, LoadedLog loaded)
     {
@@ -21,6 +22,7 @@ internal sealed class LocalLog
         var unflushed = UnflushedParts.Of(disk, directory, loaded, HasChanged);
         var segments = new SegmentChanges(disk, directory, Producers, loaded.Snapshots, unflushed);
         Files = new LogFiles(disk, directory, segments, loaded.Epochs, loaded.Snapshots, loaded.Checksums, loaded.Gapless, unflushed);
+        loaded.Epochs.IsDurable |= config.IsTiered;
         _view = new LogView([.. loaded.Segments], loaded.LogStartOffset, loaded.LogEndOffset, FirstUnstableOffset, -1, 0);
     }
 
@@ -56,6 +58,13 @@ internal sealed class LocalLog
     {
         get => Volatile.Read(ref _compactedOffset) is var offset and >= 0 ? offset : null;
         set => Volatile.Write(ref _compactedOffset, value ?? -1);
+    }
+
+    /// <inheritdoc cref="LogTier.CopiedEndOffset"/>
+    public long CopiedEndOffset
+    {
+        get => Volatile.Read(ref _copiedEndOffset);
+        set => Volatile.Write(ref _copiedEndOffset, value);
     }
 
     public void CheckUsable()

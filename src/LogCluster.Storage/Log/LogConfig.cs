@@ -67,4 +67,17 @@ public sealed record LogConfig
 
     /// <summary>producer.id.expiration.ms</summary>
     public int ProducerIdExpirationMs { get; init; } = 24 * 3600 * 1000;
+
+    /// <summary>Null unless the topic has remote.storage.enable, and this node has a bucket.</summary>
+    public TierConfig? Tier { get; init; }
+
+    public bool IsTiered => Tier is not null;
 }
+
+/// <summary>The settings of a log whose old segments move to a bucket (KIP-405). For each number, -1 means no limit.</summary>
+/// <param name="LocalRetentionMs">local.retention.ms: a segment that the bucket has leaves the disk at this age.</param>
+/// <param name="LocalRetentionBytes">local.retention.bytes: it also leaves if the disk keeps so much without it.</param>
+/// <param name="CopyLagMs">remote.copy.lag.ms: a segment is copied at this age (KIP-1241).</param>
+/// <param name="CopyLagBytes">remote.copy.lag.bytes: it is also copied when so many bytes follow it.</param>
+/// <param name="IsCopyDisabled">remote.log.copy.disable: the bucket is only read, and local retention does not apply (KIP-950).</param>
+public sealed record TierConfig(long LocalRetentionMs, long LocalRetentionBytes, long CopyLagMs, long CopyLagBytes, bool IsCopyDisabled);

@@ -33,6 +33,12 @@ public sealed class LogView
     /// <summary>The first offset that can be read.</summary>
     public long LogStartOffset { get; }
 
+    /// <summary>The first offset that can be read from the disk. Only in a tiered log is it above the log start offset.</summary>
+    public long LocalStartOffset => Math.Max(LogStartOffset, BaseOffset);
+
+    /// <summary>The first records are only in the bucket.</summary>
+    public bool HasRemotePart => LogStartOffset < BaseOffset;
+
     /// <summary>The offset of the next record.</summary>
     public long LogEndOffset { get; }
 
@@ -72,6 +78,9 @@ public sealed class LogView
     /// <summary>The largest timestamp of the segment, or the time of its last append when the batches have none.</summary>
     internal long NewestMsOf(int segment) =>
         LargestTimestampOf(segment).TimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].LastAppendMs;
+
+    /// <summary>The time by which a segment ages on the disk of a tiered log. A timestamp in the future does not keep it there.</summary>
+    internal long WrittenMsOf(int segment) => Math.Min(NewestMsOf(segment), Segments[segment].LastAppendMs);
 
     /// <summary>The timestamp of the segment's first batch, or the time of its creation when that has none.</summary>
     internal long OldestMsOf(int segment) =>

@@ -30,6 +30,7 @@ public sealed class PartitionLog : IDisposable
         Truncation = new LogTruncation(local, Journal);
         Retention = new LogRetention(local);
         Swaps = new SegmentSwaps(local);
+        Tier = new LogTier(this, local);
         _addAborted = (transaction, lastStableOffset) =>
         {
             ProducerReplay.AddAborted(local.Active, transaction, lastStableOffset);
@@ -52,6 +53,8 @@ public sealed class PartitionLog : IDisposable
     public JournalLink Journal { get; }
 
     public LogRetention Retention { get; }
+
+    public LogTier Tier { get; }
 
     internal LogFlusher Flusher { get; }
 
@@ -97,6 +100,9 @@ public sealed class PartitionLog : IDisposable
                 _local.Active.Configure(value.Indexes);
                 if (joins)
                     Journal.Join();
+                _local.Files.Epochs.IsDurable = value.IsTiered;
+                if (!value.IsTiered)
+                    Retention.ForgetRemotePart();
             }
         }
     }
@@ -107,6 +113,9 @@ public sealed class PartitionLog : IDisposable
     public LogView View => _local.View;
 
     public long LogStartOffset => _local.View.LogStartOffset;
+
+    /// <inheritdoc cref="LogView.LocalStartOffset"/>
+    public long LocalStartOffset => _local.View.LocalStartOffset;
 
     public long LogEndOffset => _local.View.LogEndOffset;
 
@@ -244,7 +253,8 @@ public sealed class PartitionLog : IDisposable
     /// <paramref name="maxBytes"/> and end below <paramref name="upToOffset"/>. With <paramref name="minOneBatch"/> the first batch may be
     /// larger (KIP-74). With <paramref name="committedOnly"/> the result lists the aborted transactions in that range; the caller limits
     /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged
-    /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile.
+    /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile. Below the local start offset the result may be
+    /// <see cref="ReadResult.IsPending"/>, and KAFKA_STORAGE_ERROR says that the bucket does not answer.
     /// </summary>
     public ReadResult Read(
         long offset,
@@ -252,11 +262,11 @@ public sealed class PartitionLog : IDisposable
         long upToOffset = long.MaxValue,
         bool minOneBatch = true,
         bool committedOnly = false
-    ) => LogReader.Read(this, offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+    ) => LogReader.Read(this, new(offset, maxBytes, upToOffset, minOneBatch, committedOnly, User: null), usesBucket: true);
 
     /// <summary>
     /// The first record with this timestamp or a larger one (ListOffsets by time); null when there is none. Looks into batches, so it costs
-    /// more than a read.
+    /// more than a read. It searches only the disk; <see cref="Tier"/> also searches the bucket.
     /// </summary>
     public FoundRecord? FindByTimestamp(long timestampMs) =>
         TimestampLookup.Find(this, view => TimestampLookup.TryFindByTimestamp(view, timestampMs));
@@ -382,6 +392,10 @@ public sealed class PartitionLog : IDisposable
 
     /// <inheritdoc cref="LogTruncation.TruncateFullyAndStartAt"/>
     public void TruncateFullyAndStartAt(long offset, long wallClockMs) => Truncation.TruncateFullyAndStartAt(offset, wallClockMs);
+
+    /// <inheritdoc cref="LogTruncation.StartBehindRemotePart"/>
+    public void StartBehindRemotePart(long logStartOffset, ReplicaStart start, long wallClockMs) =>
+        Truncation.StartBehindRemotePart(logStartOffset, start, wallClockMs);
 
     /// <inheritdoc cref="LogFlusher.Flush"/>
     public void Flush() => Flusher.Flush();

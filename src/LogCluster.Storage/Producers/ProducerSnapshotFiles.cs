@@ -42,6 +42,15 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         _unflushed.Add(table.EndOffset);
     }
 
+    /// <summary>Stores a snapshot of another replica. Does nothing if it is empty.</summary>
+    public void WriteDurably(long offset, byte[] snapshot)
+    {
+        if (snapshot.Length == 0)
+            return;
+        disk.ReplaceFile(PathOf(offset), snapshot);
+        _offsets.Add(offset);
+    }
+
     /// <summary>The newest valid snapshot between these offsets, both included; without one, no producers at the lower offset.</summary>
     public (long Offset, List<ProducerState> Producers) Load(long offsetMin, long offsetMax)
     {

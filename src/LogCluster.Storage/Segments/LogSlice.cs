@@ -9,9 +9,11 @@ namespace LogCluster.Storage.Segments;
 /// </summary>
 public sealed class LogSlice : IByteRegion
 {
-    private readonly IDiskFile _file;
+    private readonly IDiskFile? _file;
+    private readonly ReadOnlyMemory<byte> _memory;
     private readonly long _position;
     private LogSegment? _leased;
+    private IDisposable? _pin;
 
     /// <summary>Takes over the caller's lease of the segment.</summary>
     internal LogSlice(LogSegment leased, int position, int length)
@@ -22,9 +24,14 @@ public sealed class LogSlice : IByteRegion
         Length = length;
     }
 
+    /// <summary>Batches that were downloaded. Takes over the pin, which keeps their memory valid.</summary>
+    public LogSlice(ReadOnlyMemory<byte> batches, IDisposable pin) => (_memory, _pin, Length) = (batches, pin, batches.Length);
+
+    public bool IsInMemory => _file is null;
+
     public int Length { get; private set; }
 
-    /// <summary>The segment that the slice keeps from being deleted; null after <see cref="Dispose"/>.</summary>
+    /// <summary>The segment that the slice keeps from being deleted; null in memory, and after <see cref="Dispose"/>.</summary>
     internal LogSegment? Segment => _leased;
 
     internal int Position => (int)_position;
@@ -34,21 +41,29 @@ public sealed class LogSlice : IByteRegion
 
     public void CopyTo(int offset, Span<byte> destination)
     {
-        ObjectDisposedException.ThrowIf(_leased is null, this);
+        ObjectDisposedException.ThrowIf(_leased is null && _pin is null, this);
         ArgumentOutOfRangeException.ThrowIfGreaterThan((uint)offset, (uint)Length);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(destination.Length, Length - offset);
-        if (_file.Read(_position + offset, destination) < destination.Length)
+        if (_file is null)
+            _memory.Span.Slice(offset, destination.Length).CopyTo(destination);
+        else if (_file.Read(_position + offset, destination) < destination.Length)
             throw new EndOfStreamException("a log segment is shorter than the data written to it");
     }
 
     public SafeFileHandle? LendFile(out long position)
     {
-        ObjectDisposedException.ThrowIf(_leased is null, this);
+        ObjectDisposedException.ThrowIf(_leased is null && _pin is null, this);
         position = _position;
-        return _file.LendHandle();
+        return _file?.LendHandle();
     }
 
-    public void ReturnFile() => _file.ReturnHandle();
+    public void ReturnFile() => _file?.ReturnHandle();
 
-    public void Dispose() => Interlocked.Exchange(ref _leased, null)?.Release();
+    public void Dispose()
+    {
+        if (IsInMemory)
+            Interlocked.Exchange(ref _pin, null)?.Dispose();
+        else
+            Interlocked.Exchange(ref _leased, null)?.Release();
+    }
 }

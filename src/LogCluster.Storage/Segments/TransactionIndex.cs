@@ -100,7 +100,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         _unwrittenCount = 0;
     }
 
-    private static byte[] BytesOf(ReadOnlySpan<AbortedTransaction> entries)
+    public static byte[] BytesOf(ReadOnlySpan<AbortedTransaction> entries)
     {
         var bytes = new byte[entries.Length * AbortedTransaction.EntryBytes];
         for (var i = 0; i < entries.Length; i++)

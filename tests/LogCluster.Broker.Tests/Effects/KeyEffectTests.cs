@@ -36,6 +36,34 @@ public sealed class KeyEffectTests
             ]
         ),
         (
+            "LogCluster.Broker.Tests/Tiering/TieringSettingsTests.cs",
+            [
+                "follower.fetch.last.tiered.offset.enable",
+                "log.local.retention.bytes",
+                "log.local.retention.ms",
+                "log.remote.copy.lag.bytes",
+                "log.remote.copy.lag.ms",
+                "remote.fetch.max.wait.ms",
+                "remote.list.offsets.request.timeout.ms",
+                "remote.log.manager.copier.thread.pool.size",
+                "remote.log.manager.copy.max.bytes.per.second",
+                "remote.log.manager.fetch.max.bytes.per.second",
+                "remote.log.manager.task.interval.ms",
+                "remote.log.reader.threads",
+                "remote.log.storage.manager.class.name",
+                "remote.log.storage.system.enable",
+                "local.retention.bytes",
+                "local.retention.ms",
+                "remote.copy.lag.bytes",
+                "remote.copy.lag.ms",
+                "remote.log.copy.disable",
+                "remote.log.delete.on.disable",
+                "remote.storage.enable",
+                "logcluster.remote.log.storage.url",
+                "logcluster.remote.log.storage.copy.id",
+            ]
+        ),
+        (
             "LogCluster.Broker.Tests/Authorization/AuthorizerTests.cs",
             ["authorizer.class.name", "super.users", "allow.everyone.if.no.acl.found"]
         ),

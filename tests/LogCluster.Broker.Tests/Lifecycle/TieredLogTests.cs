@@ -31,7 +31,7 @@ public sealed class TieredLogTests
 
         var refusal = Assert.Throws<InvalidDataException>(broker.Start).Message;
 
-        Assert.StartsWith("Kafka has moved older records of t-0 to tiered storage", refusal, StringComparison.Ordinal);
+        Assert.StartsWith("Older records of t-0 are in tiered storage", refusal, StringComparison.Ordinal);
         Assert.Equal(before, FilesOf(disk));
     }
 

@@ -6,6 +6,8 @@ using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Disk;
+using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Tests.Support;
 
@@ -84,6 +86,12 @@ internal sealed class TestCluster : IDisposable
     /// <summary>Replaces what the partitions of a node share; for nodes that begin later.</summary>
     public Func<ReplicationContext, ReplicationContext> Replication { get; set; } = context => context;
 
+    /// <summary>What nodes reach under any address of S3.</summary>
+    public SimulatedBucket Bucket { get; } = new();
+
+    /// <summary>Replaces the rules of tiered storage; for nodes that begin later.</summary>
+    public TieringRules Tiering { get; set; } = TieringRules.Right;
+
     /// <summary>Called for each image before a node applies it.</summary>
     public Action<MetadataImage>? Published { get; set; }
 
@@ -115,9 +123,11 @@ internal sealed class TestCluster : IDisposable
         {
             Limits = Limits,
             Version = Version,
+            OpenS3 = _ => Bucket.Open(machine),
             Probe = new NodeProbe
             {
                 Replication = Replication,
+                Tiering = Tiering,
                 Published = image =>
                 {
                     Image = image;

@@ -162,18 +162,20 @@ public sealed class FailOverTests
     }
 
     [Fact]
-    public void A_new_leader_has_no_latest_offset_until_it_knows_the_high_watermark()
+    public async Task A_new_leader_has_no_latest_offset_until_it_knows_the_high_watermark()
     {
         using var cluster = new ReplicaCluster();
         cluster[1].Produce(-1, "a");
         cluster[2].FetchFrom(cluster[1]);
         Elect(cluster, 2);
         var reading = cluster[2].Partition.Reading;
-        Assert.Equal(ErrorCode.OffsetNotAvailable, reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: false, out _));
-        Assert.Equal(ErrorCode.None, reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: true, out var end));
-        Assert.Equal(1, end!.Value.Offset);
+        Assert.Equal(
+            ErrorCode.OffsetNotAvailable,
+            (await reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Error
+        );
+        Assert.Equal(1, (await reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: true)).Found?.Offset);
         cluster.Replicate(2, 1, 3);
-        Assert.Equal(ErrorCode.None, reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: false, out _));
+        Assert.Equal(ErrorCode.None, (await reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Error);
     }
 
     [Fact]

@@ -70,7 +70,7 @@ public sealed class PartitionTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public void A_single_replica_commits_what_it_appends()
+    public async Task A_single_replica_commits_what_it_appends()
     {
         var partition = Lead(epoch: 4);
         var outcome = partition.Producing.Append(Batch("a", "b"), -1, 12);
@@ -80,10 +80,8 @@ public sealed class PartitionTests : IDisposable
         using (read.Slice)
             Assert.Equal((ErrorCode.None, 2, 2, true), (read.Error, read.HighWatermark, read.LastStableOffset, read.LengthBytes > 0));
         Assert.Equal((ErrorCode.OffsetOutOfRange, 0), (Read(partition, 3).Error, Read(partition, 3).LengthBytes));
-        Assert.Equal(
-            ErrorCode.None,
-            partition.Reading.FindOffset(OffsetQuery.Latest, readCommitted: false, forReplica: false, out var latest)
-        );
+        var (error, latest) = await partition.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false);
+        Assert.Equal(ErrorCode.None, error);
         Assert.Equal((2, 4), (latest!.Value.Offset, latest.Value.LeaderEpoch.Value));
     }
 

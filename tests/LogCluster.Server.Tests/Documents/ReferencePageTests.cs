@@ -35,6 +35,7 @@ public sealed class ReferencePageTests
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),
+        ("operation", ["remote.transferred"]),
         ("listener", ["certificate.expiration.timestamp"]),
         ("error", ["produce.errors", "fetch.errors"]),
         ("group", ["group.lag", "group.lag.records", "group.committed.offset", "group.active", "queue.accepted", "queue.oldest.age"]),
@@ -157,7 +158,11 @@ public sealed class ReferencePageTests
     public async Task The_page_of_metrics_is_current()
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-metrics-");
-        var config = NodeConfig.Of(("listeners", "PLAINTEXT://127.0.0.1:0"), ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"));
+        var config = NodeConfig.Of(
+            ("listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("logcluster.remote.log.storage.url", "bucket")
+        );
         var rows = new List<string[]>();
         using var metrics = new MetricsCollector();
         ProcessMetrics.Observe(metrics);

@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -14,7 +15,8 @@ public static class CheckedReads
 
     /// <summary>
     /// As <see cref="PartitionLog.Read"/>, but ends before the first damaged batch. CORRUPT_MESSAGE if that is the first one; the result
-    /// then has the next offset that may be readable, or -1.
+    /// then has the next offset that may be readable, or -1. It reads only the disk: below the local start offset the error is
+    /// OFFSET_MOVED_TO_TIERED_STORAGE.
     /// </summary>
     public static ReadResult ReadChecked(
         this PartitionLog log,
@@ -23,11 +25,15 @@ public static class CheckedReads
         long upToOffset = long.MaxValue,
         bool minOneBatch = true,
         bool committedOnly = false
-    )
+    ) => log.ReadChecked(new LogRead(offset, maxBytes, upToOffset, minOneBatch, committedOnly, User: null), usesBucket: false);
+
+    /// <summary>Batches from the bucket were checked with their download.</summary>
+    private static ReadResult ReadChecked(this PartitionLog log, in LogRead wanted, bool usesBucket)
     {
+        var offset = wanted.Offset;
         while (true)
         {
-            var read = log.Read(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+            var read = LogReader.Read(log, wanted, usesBucket);
             if (
                 read.Slice is not { Segment: { } segment } slice
                 || (segment.BaseOffset <= offset && segment.IsChecked(slice.Position, slice.Position + slice.Length))
@@ -50,8 +56,8 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// As <see cref="ReadChecked"/>, but skips batches without records that would be the whole result, if more follows. Compaction leaves
-    /// one for each segment and producer, and a simple client takes a response without records for the end of the log.
+    /// Reads checked batches, also from the bucket, but skips batches without records that would be the whole result, if more follows.
+    /// Compaction leaves one for each segment and producer, and a simple client takes a response without records for the end of the log.
     /// </summary>
     public static ReadResult ReadForConsumer(
         this PartitionLog log,
@@ -59,10 +65,12 @@ public static class CheckedReads
         int maxBytes,
         long upToOffset,
         bool minOneBatch,
-        bool committedOnly
+        bool committedOnly,
+        Principal? user = null
     )
     {
-        var read = log.ReadChecked(offset, maxBytes, upToOffset, minOneBatch, committedOnly);
+        var wanted = new LogRead(offset, maxBytes, upToOffset, minOneBatch, committedOnly, user);
+        var read = log.ReadChecked(wanted, usesBucket: true);
         for (var skipped = 0; skipped < SkippedReadsMax && read.Slice is { } slice; skipped++)
         {
             ReadResult next;
@@ -70,7 +78,7 @@ public static class CheckedReads
             {
                 if (HasRecords(slice))
                     break;
-                next = log.ReadChecked(read.NextOffset, maxBytes, upToOffset, minOneBatch, committedOnly);
+                next = log.ReadChecked(wanted with { Offset = read.NextOffset }, usesBucket: true);
             }
             catch
             {
@@ -91,7 +99,7 @@ public static class CheckedReads
     private static bool HasRecords(LogSlice slice)
     {
         // An emptied batch is only a header, so the length spares most fetches a read.
-        if (slice.Length % RecordBatchLayout.HeaderSizeBytes != 0)
+        if (slice.Length % RecordBatchLayout.HeaderSizeBytes != 0 || slice.IsInMemory)
             return true;
         var end = slice.Position + slice.Length;
         var walker = new BatchWalker(slice.Segment!.File, slice.Position, end, stackalloc byte[BatchWalker.BufferBytes]);

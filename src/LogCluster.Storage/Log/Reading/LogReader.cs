@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using LogCluster.Core.Waiting;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -16,7 +17,8 @@ internal static class LogReader
     private static int TailBytes => Knob.Of(16 << 20);
 
     /// <summary>See <see cref="PartitionLog.Read"/>.</summary>
-    public static ReadResult Read(PartitionLog log, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
+    /// <param name="usesBucket">Otherwise a read below the local start offset gives OFFSET_MOVED_TO_TIERED_STORAGE.</param>
+    public static ReadResult Read(PartitionLog log, LogRead read, bool usesBucket)
     {
         var wait = default(SpinWait);
         while (true)
@@ -24,7 +26,16 @@ internal static class LogReader
             var view = log.View;
             try
             {
-                if (TryRead(view, offset, maxBytes, upToOffset, minOneBatch, committedOnly) is { } result)
+                if (read.Offset < view.BaseOffset && read.Offset >= view.LogStartOffset)
+                {
+                    var remote = ReadRemote(usesBucket ? log.Tier.Remote : null, view, read);
+                    if (remote is not { Error: ErrorCode.None, Slice: null } || remote.NextOffset <= read.Offset)
+                        return remote;
+                    read = read with { Offset = remote.NextOffset };
+                    continue;
+                }
+
+                if (TryRead(view, read.Offset, read.MaxBytes, read.UpToOffset, read.MinOneBatch, read.CommittedOnly) is { } result)
                     return result;
             }
             catch (IOException) when (log.IsClosed)
@@ -35,6 +46,15 @@ internal static class LogReader
             if (!TryAwaitNewerView(log, view, ref wait))
                 return ReadResult.Failed(ErrorCode.KafkaStorageError);
         }
+    }
+
+    private static ReadResult ReadRemote(IRemoteLog? remote, LogView view, in LogRead read)
+    {
+        var result =
+            remote is null ? ReadResult.Pending(loading: null)
+            : read.Offset >= read.UpToOffset ? ReadResult.Empty(read.Offset)
+            : remote.Read(view, read);
+        return result with { IsRemote = true };
     }
 
     /// <summary>
@@ -227,7 +247,7 @@ internal static class LogReader
     /// The aborted transactions with offsets from <paramref name="offset"/> to below <paramref name="endOffset"/>; null when the view is
     /// outdated.
     /// </summary>
-    private static List<AbortedTransaction>? TryCollectAborted(LogView view, int firstSegment, long offset, long endOffset)
+    public static List<AbortedTransaction>? TryCollectAborted(LogView view, int firstSegment, long offset, long endOffset)
     {
         var found = new List<AbortedTransaction>();
         for (var index = firstSegment; index < view.Segments.Length; index++)
@@ -266,9 +286,23 @@ public readonly record struct ReadResult(
 {
     public int LengthBytes => Slice?.Length ?? 0;
 
-    internal static ReadResult Failed(ErrorCode error) => new(error, null, -1, null);
+    /// <summary>The offset is below the local start offset, so the result says nothing about the disk.</summary>
+    public bool IsRemote { get; internal init; }
 
-    internal static ReadResult Empty(long offset) => new(ErrorCode.None, null, offset, null);
+    /// <summary>
+    /// The records are in the bucket, and not in memory yet. It has the form of an error, so that no reader can take it for the end of the
+    /// log, or for a gap.
+    /// </summary>
+    public bool IsPending => Error == ErrorCode.OffsetMovedToTieredStorage;
+
+    /// <summary>Reaches 1 when a pending read is worth repeating. Without it the reader repeats after a pause.</summary>
+    public OffsetMonitor? Loading { get; private init; }
+
+    public static ReadResult Pending(OffsetMonitor? loading) => Failed(ErrorCode.OffsetMovedToTieredStorage) with { Loading = loading };
+
+    public static ReadResult Failed(ErrorCode error) => new(error, null, -1, null);
+
+    public static ReadResult Empty(long offset) => new(ErrorCode.None, null, offset, null);
 }
 
 /// <summary>The position of whole batches in a segment file, and the offset that follows them.</summary>

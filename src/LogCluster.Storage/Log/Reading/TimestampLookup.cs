@@ -90,14 +90,8 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
         using var reader = new BatchReader(segment.File, start.Position, sizeBytes);
         while (reader.MoveNext())
         {
-            if (reader.Header.MaxTimestampMs < timestampMs || reader.Header.LastOffset < offsetMin)
-                continue;
-            using var records = new RecordReader(reader.View);
-            while (records.MoveNext())
-            {
-                if (records.Current.TimestampMs >= timestampMs && records.Current.Offset >= offsetMin)
-                    return new FoundRecord(records.Current.Offset, records.Current.TimestampMs, reader.Header.LeaderEpoch);
-            }
+            if (FoundRecord.FirstIn(reader.View, timestampMs, offsetMin) is { } found)
+                return found;
         }
 
         return null;
@@ -106,4 +100,20 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
 
 /// <summary>A record found by its timestamp, and the leader epoch that appended it.</summary>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderEpoch LeaderEpoch);
+public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderEpoch LeaderEpoch)
+{
+    /// <summary>The first record of a batch, from an offset on, with this timestamp or a larger one; null without any.</summary>
+    public static FoundRecord? FirstIn(scoped in RecordBatchView batch, long timestampMs, long offsetMin)
+    {
+        if (batch.Header.MaxTimestampMs < timestampMs || batch.Header.LastOffset < offsetMin)
+            return null;
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            if (records.Current.TimestampMs >= timestampMs && records.Current.Offset >= offsetMin)
+                return new FoundRecord(records.Current.Offset, records.Current.TimestampMs, batch.Header.LeaderEpoch);
+        }
+
+        return null;
+    }
+}

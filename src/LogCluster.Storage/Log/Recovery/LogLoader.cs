@@ -47,7 +47,7 @@ internal sealed class LogLoader
         _transactionIndexChecksums = new TransactionIndexChecksums(disk, directory, _files.HasTransactionIndexChecksums);
         _gapless = new GaplessRange(disk, directory, _files.HasGaplessRange);
         var epochs = LeaderEpochCheckpoint.Read(disk, directory);
-        _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []);
+        _epochs = new LeaderEpochHistory(disk, directory, epochs ?? []) { IsDurable = options.MayBeTiered };
         _epochsLost = epochs is null;
     }
 
@@ -68,10 +68,13 @@ internal sealed class LogLoader
             logEndOffset = logStartOffset;
         }
 
+        var localStartOffset = logStartOffset;
+        if (_options.MayBeTiered && _files.LogOffsets.Any())
+            logStartOffset = FindTieredStart(localStartOffset);
         if (_epochsLost && logEndOffset > segments[0].BaseOffset)
             RebuildEpochs(segments);
-        else if (!_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && oldest.StartOffset > logStartOffset)
-            RestoreFirstEpochs(segments, oldest, logStartOffset);
+        else if (!_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && oldest.StartOffset > localStartOffset)
+            RestoreFirstEpochs(segments, oldest, localStartOffset);
         _epochs.TrimTo(logStartOffset, logEndOffset);
         // A crash may bring back snapshots that were deleted together with truncated records.
         _snapshots.DeleteAbove(_recoveredFrom is null ? logEndOffset : segments[^1].BaseOffset);
@@ -93,6 +96,15 @@ internal sealed class LogLoader
             _report
         );
     }
+
+    /// <summary>The checkpoint may lack a young log after a crash, so the first leader epoch counts too.</summary>
+    private long FindTieredStart(long localStartOffset) =>
+        Math.Min(
+            localStartOffset,
+            _options.HasLogStartOffset ? _options.LogStartOffset
+                : _epochs.Entries is [var oldest, ..] ? oldest.StartOffset
+                : localStartOffset
+        );
 
     private LogSegment OpenSegment(long baseOffset)
     {
@@ -431,6 +443,15 @@ public readonly record struct LogOpenOptions
 {
     /// <summary>The log start offset from its checkpoint. The first segment may start below or above it.</summary>
     public long LogStartOffset { get; init; }
+
+    /// <summary>The checkpoint has an entry for this log.</summary>
+    public bool HasLogStartOffset { get; init; }
+
+    /// <summary>
+    /// The log may start before its first segment, in a bucket. Only its settings can tell, and they come later: if they say that it is not
+    /// tiered, it then starts with its first segment.
+    /// </summary>
+    public bool MayBeTiered { get; init; }
 
     /// <summary>Everything below was durable. After a crash, the segments from here on are recovered.</summary>
     public long RecoveryPoint { get; init; }

@@ -40,11 +40,12 @@ public sealed class LogRetention
     /// Deletes segments by retention and log start offset, but never beyond the high watermark; returns how many. Their files stay under
     /// another name until <see cref="PurgeDeleted"/>.
     /// </summary>
-    public int DeleteOldSegments(long highWatermark, long wallClockMs)
+    /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
+    public int DeleteOldSegments(long highWatermark, long wallClockMs, bool isShortOfSpace = false)
     {
         for (var deleted = 0; ; )
         {
-            var count = DeleteSomeOldSegments(highWatermark, wallClockMs);
+            var count = DeleteSomeOldSegments(highWatermark, wallClockMs, isShortOfSpace);
             deleted += count;
             if (count < RetentionPolicy.SegmentsPerStepMax)
                 return deleted;
@@ -70,13 +71,36 @@ public sealed class LogRetention
         }
     }
 
-    private int DeleteSomeOldSegments(long highWatermark, long wallClockMs)
+    /// <summary>Why retention removes the first segment.</summary>
+    public RemovalCause CauseOfFirst(long wallClockMs) => Describe(1, wallClockMs)[0].Cause;
+
+    /// <summary>A log that is not tiered starts with its first segment. Under the lock.</summary>
+    internal void ForgetRemotePart()
+    {
+        _log.CopiedEndOffset = -1;
+        if (!_log.View.HasRemotePart || !_log.IsUsable)
+            return;
+        _log.PublishWith(_log.View.BaseOffset);
+        _log.ChangeOrFail(OnLogStartAdvanced);
+    }
+
+    private int CountDeletable(long highWatermark, long wallClockMs, bool isShortOfSpace)
+    {
+        if (_log.Config.Tier is not { } tier)
+            return RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
+        var inForce = isShortOfSpace ? tier with { LocalRetentionBytes = 0 } : tier;
+        return RetentionPolicy.CountEvictable(_log.View, inForce, _log.CopiedEndOffset, highWatermark, wallClockMs);
+    }
+
+    private int DeleteSomeOldSegments(long highWatermark, long wallClockMs, bool isShortOfSpace)
     {
         lock (_log.Sync)
         {
             _log.CheckUsable();
-            var count = RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
-            var removals = Describe(count, wallClockMs);
+            var count = CountDeletable(highWatermark, wallClockMs, isShortOfSpace);
+
+            // The segments of a tiered log only leave the disk. Their records stay, or were removed before.
+            var removals = Describe(_log.Config.IsTiered ? 0 : count, wallClockMs);
             if (count == _log.View.Segments.Length)
             {
                 var hasRolled = TryRoll(wallClockMs);
@@ -84,6 +108,8 @@ public sealed class LogRetention
                     count--;
             }
 
+            if (count > 0 && _log.Config.IsTiered)
+                SaveEpochs();
             var renamed = 0;
             try
             {
@@ -93,7 +119,7 @@ public sealed class LogRetention
             }
             finally
             {
-                foreach (var removal in removals[..renamed])
+                foreach (var removal in removals.Take(renamed))
                     Removals.Add(removal.Cause, removal.FromOffset, removal.EndOffset);
                 if (renamed > 0)
                     _log.ChangeOrFail(() => RemoveFirstSegments(renamed));
@@ -122,6 +148,20 @@ public sealed class LogRetention
         return removals;
     }
 
+    /// <summary>
+    /// The file may date from before the log was tiered, and then need not be durable. A flush needs no space, so it works on a full disk.
+    /// </summary>
+    private void SaveEpochs()
+    {
+        if (_log.Files.Epochs.TakeUnflushed() is not { } path)
+            return;
+        _log.ChangeOrFail(() =>
+        {
+            _log.Files.Disk.FlushFile(path);
+            _log.Files.Disk.FlushDirectory(_log.Files.Directory);
+        });
+    }
+
     /// <summary>Rolls before the active segment is deleted. False on a full disk without room for even the smallest file.</summary>
     private bool TryRoll(long wallClockMs)
     {
@@ -140,7 +180,9 @@ public sealed class LogRetention
     {
         Invariant.Check(count > 0 && count < _log.View.Segments.Length);
         var (deleted, kept) = (_log.View.Segments[..count], _log.View.Segments[count..]);
-        _log.PublishWith(Math.Max(_log.View.LogStartOffset, kept[0].BaseOffset), kept);
+        var startOffset = _log.View.LogStartOffset;
+        Invariant.Check(!_log.Config.IsTiered || kept[0].BaseOffset <= Math.Max(startOffset, _log.CopiedEndOffset));
+        _log.PublishWith(_log.Config.IsTiered ? startOffset : Math.Max(startOffset, kept[0].BaseOffset), kept);
         _log.Files.Segments.Delete(deleted, _log.Config);
         OnLogStartAdvanced();
     }

@@ -14,7 +14,8 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
 
     /// <summary>
     /// Durably removes all records from the offset on, and returns the new log end offset. It may be lower than asked for, as a batch that
-    /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there.
+    /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there. A
+    /// tiered log then ends at its log start offset instead, so that it gets its producers and epochs from the bucket again.
     /// </summary>
     public long TruncateTo(long offset, long wallClockMs)
     {
@@ -22,7 +23,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
         Truncate(() =>
         {
             if (offset < log.View.BaseOffset)
-                StartAt(offset, wallClockMs);
+                StartAt(log.View.HasRemotePart ? Math.Min(offset, log.View.LogStartOffset) : offset, wallClockMs);
             else if (offset < log.View.LogEndOffset)
                 EndNear(offset, wallClockMs);
             else
@@ -38,6 +39,17 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     {
         Invariant.Check(offset >= 0);
         Truncate(() => StartAt(offset, wallClockMs));
+    }
+
+    /// <summary>
+    /// Removes all records from the disk, and goes on at an offset up to which the bucket has the log (KIP-405). The epochs and the
+    /// producers are durable before the new segment exists, so a crash leaves either them or an empty log.
+    /// </summary>
+    public void StartBehindRemotePart(long logStartOffset, ReplicaStart start, long wallClockMs)
+    {
+        Invariant.Check(logStartOffset >= 0 && logStartOffset <= start.Offset);
+        Truncate(() => StartAt(start.Offset, wallClockMs, start, logStartOffset));
+        CheckpointStale?.Invoke();
     }
 
     private void Truncate(Action change)
@@ -56,15 +68,23 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
             CheckpointStale?.Invoke();
     }
 
-    private void StartAt(long offset, long wallClockMs)
+    private void StartAt(long offset, long wallClockMs, ReplicaStart? state = null, long? logStartOffset = null)
     {
         journal.Tail?.Truncate(0);
         log.Files.Segments.Delete(log.View.Segments, log.Config);
         log.Files.Snapshots.DeleteAll();
         log.Files.Epochs.Clear();
+        log.CopiedEndOffset = -1;
+        if (state is not null)
+        {
+            log.Files.Snapshots.WriteDurably(offset, state.Producers);
+            log.Files.Epochs.Replace([.. state.Epochs]);
+            log.Files.Epochs.TruncateFromStart(logStartOffset ?? offset);
+        }
+
         var segment = LogSegment.Create(log.Files.Disk, log.Files.Directory, offset, log.Config.Indexes, wallClockMs);
         log.Files.Disk.FlushDirectory(log.Files.Directory);
-        OnTruncated([segment], offset, offset, wallClockMs);
+        OnTruncated([segment], logStartOffset ?? offset, offset, wallClockMs);
     }
 
     private void EndNear(long offset, long wallClockMs)
@@ -78,6 +98,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     private void OnTruncated(LogSegment[] segments, long logStartOffset, long logEndOffset, long wallClockMs)
     {
         log.Files.Unflushed.OnTruncated(logEndOffset);
+        log.CopiedEndOffset = Math.Min(log.CopiedEndOffset, logEndOffset);
         if (log.CompactedOffset > logEndOffset)
             log.CompactedOffset = logEndOffset;
         log.Files.Epochs.TruncateFromEnd(logEndOffset);

@@ -42,11 +42,31 @@ internal static class RetentionPolicy
             return LogUpkeep.Never;
         if (view.EndOffsetOf(0) <= view.LogStartOffset)
             return 0;
+        if (config.IsTiered)
+            return LogUpkeep.Never;
         if (config.DeletesByRetention && config.RetentionBytes >= 0 && SizeBytes(view) - config.RetentionBytes >= view.SizeOf(0))
             return 0;
         return config.DeletesByRetention && config.RetentionMs >= 0
             ? LogUpkeep.After(view.NewestMsOf(0) + 1, config.RetentionMs)
             : LogUpkeep.Never;
+    }
+
+    /// <summary>
+    /// As <see cref="CountDeletable"/> for a tiered log: the segments that the bucket has and that are beyond the local retention, and
+    /// those below the log start offset. Its leader applies the whole retention by moving that offset.
+    /// </summary>
+    /// <param name="copiedEndOffset">See <see cref="LogTier.CopiedEndOffset"/>.</param>
+    public static int CountEvictable(LogView view, TierConfig tier, long copiedEndOffset, long highWatermark, long wallClockMs)
+    {
+        var excessBytes = SizeBytes(view) - tier.LocalRetentionBytes;
+        return CountWhile(view, 0, highWatermark, index =>
+        {
+            excessBytes -= view.SizeOf(index);
+            var isExcess = tier.LocalRetentionBytes >= 0 && excessBytes >= 0;
+            var isOld = tier.LocalRetentionMs >= 0 && wallClockMs - view.WrittenMsOf(index) > tier.LocalRetentionMs;
+            return view.EndOffsetOf(index) <= view.LogStartOffset
+                || (!tier.IsCopyDisabled && view.EndOffsetOf(index) <= copiedEndOffset && (isExcess || isOld));
+        });
     }
 
     private static int CountWhile(LogView view, int from, long highWatermark, Predicate<int> isDeletable)
@@ -69,7 +89,7 @@ internal static class RetentionPolicy
     /// The newest time of a segment, confirmed by the log: an index has no checksum, and a damaged one must not cause records to be
     /// deleted.
     /// </summary>
-    private static long ConfirmedLastUseMs(LogView view, int index)
+    public static long ConfirmedLastUseMs(LogView view, int index)
     {
         var segment = view.Segments[index];
         var known = view.LargestTimestampOf(index);

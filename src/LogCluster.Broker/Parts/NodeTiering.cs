@@ -1,0 +1,127 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using LogCluster.Storage.Objects;
+using LogCluster.Tiering.Objects;
+using LogCluster.Tiering.Reading;
+using LogCluster.Tiering.Segments;
+using LogCluster.Tiering.Upkeep;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>Tiered storage on a node with a bucket. It owns the store. <see cref="Open"/> comes before the first image.</summary>
+internal sealed class NodeTiering : INodePart, IDisposable
+{
+    private readonly PartEnvironment _node;
+    private readonly IObjectStore _store;
+    private readonly LeaderRouter _router;
+    private readonly Bucket _bucket;
+    private readonly DownloadCache _cache;
+    private readonly List<Task> _loops = [];
+    private readonly Lock _lock = new();
+    private Task _creation = Task.CompletedTask;
+    private RemoteLogManager _manager = null!;
+
+    public NodeTiering(PartEnvironment node, BucketSettings settings, IObjectStore store)
+    {
+        var runtime = node.Runtime;
+        (_node, _store) = (node, store);
+        _router = new(node.Self, "remote-log-metadata", NodeQueues.RequestTimeout, node.Replication, runtime);
+        _bucket = new(store, settings, node.Live, runtime.Time);
+        _cache = new(runtime.Budgets.Downloads, node.Live, runtime.Time, reason =>
+            runtime.Failures.Report(FailureDomain.BackgroundLoop, "downloads", reason)
+        );
+    }
+
+    /// <param name="isOnlyNode">No other node is configured, so the list of segments gets no more replicas than there are brokers.</param>
+    public void Open(Func<LeaderRouter, ProduceRouter> produceOver, TopicService topics, bool isOnlyNode)
+    {
+        var runtime = _node.Runtime;
+        var catalog = new SegmentCatalog(
+            new(_node.Partitions, _router),
+            produceOver(_router),
+            () => _node.Replication.Image,
+            () => FindOrCreateTopicAsync(topics, isOnlyNode)
+        );
+        var logger = runtime.Logging.Of(LogArea.Storage);
+        _manager = new(
+            new(_node.Self, _bucket, catalog, _cache, _node.Probe.Tiering, runtime.Time, logger),
+            _node.Partitions,
+            _node.Live,
+            runtime
+        );
+        _bucket.Metrics = _node.Metrics is null ? null : new(_node.Metrics.Meter, () => _manager.Led);
+    }
+
+    /// <summary>All tiered partitions of a new cluster ask at once, and share one request.</summary>
+    private async Task<TopicImage?> FindOrCreateTopicAsync(TopicService topics, bool isOnlyNode)
+    {
+        Task creation;
+        lock (_lock)
+            creation = _creation = _creation.IsCompleted ? topics.TryCreateAsync(PlanTopic(isOnlyNode), owner: null) : _creation;
+        await creation;
+        return _node.Replication.Image.FindTopic(TieredTopics.MetadataTopic);
+    }
+
+    private CreateTopicsRequest.CreatableTopic PlanTopic(bool isOnlyNode)
+    {
+        var settings = _bucket.Settings;
+        var replicas = settings.MetadataReplicationFactor ?? _node.Config.OffsetsTopicReplicationFactor;
+        if (isOnlyNode)
+            replicas = Math.Min(replicas, _node.Replication.Image.Brokers.Count);
+        var inSync = Math.Min(settings.MetadataMinInSync, Math.Max(1, replicas - 1));
+        (string Key, string Value)[] configs =
+        [
+            .. TieredTopics.MetadataSettings,
+            ("min.insync.replicas", $"{inSync}"),
+            ("unclean.leader.election.enable", "false"),
+        ];
+        return new()
+        {
+            Name = TieredTopics.MetadataTopic,
+            NumPartitions = settings.MetadataPartitionCount,
+            ReplicationFactor = (short)replicas,
+            Configs =
+            [
+                .. configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Key, Value = config.Value }),
+            ],
+        };
+    }
+
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _manager.Apply(image, touched);
+
+    public void Start(ControllerClient controller)
+    {
+        _loops.Add(_node.Runtime.Loops.RunAsync("downloads", _cache.RunAsync));
+        _loops.Add(_node.Runtime.Loops.RunAsync(RemoteLogManager.LoopName, _manager.RunAsync));
+    }
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return Task.CompletedTask;
+    }
+
+    public async Task StopAsync()
+    {
+        foreach (var loop in _loops)
+            await loop;
+        _store.Dispose();
+    }
+
+    /// <summary>Ends the loops, and fails all calls of the bucket and of other brokers.</summary>
+    public void Dispose()
+    {
+        _manager?.Stop();
+        _cache.Stop();
+        _bucket.Dispose();
+        _router.Dispose();
+    }
+}

@@ -1,0 +1,43 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// The topic that lists the segments in the bucket (KIP-405), and the changes that would lose them. It is no <see cref="InternalTopic"/>,
+/// because brokers of Kafka create and write it as ordinary clients. Pure.
+/// </summary>
+public static class TieredTopics
+{
+    public const string MetadataTopic = "__remote_log_metadata";
+
+    /// <summary>The settings with which <see cref="MetadataTopic"/> keeps all its records.</summary>
+    public static IReadOnlyList<(string Key, string Value)> MetadataSettings { get; } =
+    [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+
+    /// <summary>INVALID_CONFIG for a topic of the cluster in the bucket, and for a retention on <see cref="MetadataTopic"/>.</summary>
+    internal static Fault? FaultOfChange(string topic, IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
+    {
+        if (TopicConfigs.IsTiered(values) && (topic == MetadataTopic || TopicImage.IsNameOfInternal(topic)))
+            return new(ErrorCode.InvalidConfig, $"{topic} cannot have remote.storage.enable, because the brokers need it on their disks.");
+        if (topic != MetadataTopic || old.Count == 0)
+            return null;
+
+        // Kafka may compact it (KIP-1266).
+        foreach (var (key, required) in MetadataSettings.Where(setting => setting.Key != "cleanup.policy"))
+        {
+            var value = values.GetValueOrDefault(key);
+            if (value?.Trim() != required && value != old.GetValueOrDefault(key))
+                return new(ErrorCode.InvalidConfig, $"{topic} must have {key}={required}, or the records in the bucket cannot be found.");
+        }
+
+        return null;
+    }
+
+    /// <summary>POLICY_VIOLATION for <see cref="MetadataTopic"/> while a topic is tiered.</summary>
+    internal static Fault? FaultOfDeletion(string topic, MetadataImage image) =>
+        topic == MetadataTopic && image.Configs.Values.Any(TopicConfigs.IsTiered)
+            ? new(ErrorCode.PolicyViolation, $"The topics with remote.storage.enable need {topic}. Delete them first.")
+            : null;
+}

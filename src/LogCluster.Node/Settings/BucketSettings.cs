@@ -1,0 +1,171 @@
+using System.Globalization;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Storage.Objects;
+
+namespace LogCluster.Node.Settings;
+
+/// <summary>
+/// Where a node keeps old segments (KIP-405): in a bucket of S3, or in a directory. One address says it, or the <c>rsm.config</c> keys of
+/// Aiven's plug-in for Kafka, so that the file of a tiered broker works unchanged. Immutable.
+/// </summary>
+/// <param name="KeyPrefix">Begins the key of each object.</param>
+public sealed record BucketSettings(S3Address? S3, string? Directory, string KeyPrefix)
+{
+    public const string UrlKey = "logcluster.remote.log.storage.url";
+
+    private const string PlugInPrefix = "rsm.config.";
+    private const string TopicPrefix = "rlmm.config.remote.log.metadata.topic.";
+    private const string PlugInClass = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
+
+    private static readonly string[] UsedKeys =
+    [
+        "chunk.size",
+        "encryption.enabled",
+        "key.prefix",
+        "segment.format",
+        "storage.aws.access.key.id",
+        "storage.aws.secret.access.key",
+        "storage.aws.session.token",
+        "storage.backend.class",
+        "storage.root",
+        "storage.s3.bucket.name",
+        "storage.s3.endpoint.url",
+        "storage.s3.path.style.access.enabled",
+        "storage.s3.region",
+    ];
+
+    private static readonly string[] UsedTopicKeys = ["num.partitions", "replication.factor", "min.isr"];
+
+    /// <summary>The size in which the plug-in downloads our objects. Only their manifests have it.</summary>
+    public int PlugInChunkSize { get; private init; }
+
+    /// <summary>The partitions of a new <c>__remote_log_metadata</c>.</summary>
+    public int MetadataPartitionCount { get; private init; }
+
+    /// <summary>Its replicas; null for as many as <c>__consumer_offsets</c> gets.</summary>
+    public int? MetadataReplicationFactor { get; private init; }
+
+    /// <summary>Its <c>min.insync.replicas</c>.</summary>
+    public int MetadataMinInSync { get; private init; }
+
+    /// <summary>True if the node has a bucket that it can read and write.</summary>
+    public static bool IsServed(NodeConfig config) => config.RemoteLogStorageSystemEnable && ObstacleOf(config) is null;
+
+    /// <summary>True for a key of the plug-ins that has an effect on this node.</summary>
+    public static bool Uses(NodeConfig config, string key) =>
+        (UsedKeys.Any(used => key == PlugInPrefix + used) || UsedTopicKeys.Any(used => key == TopicPrefix + used)) && IsServed(config);
+
+    /// <summary>Why the node cannot serve the tiered storage that it is configured for, as the end of a sentence; null otherwise.</summary>
+    public static string? ObstacleOf(NodeConfig config)
+    {
+        if (!config.RemoteLogStorageSystemEnable)
+            return null;
+        if (IsOn(config, "encryption.enabled"))
+            return "LogCluster cannot read the encrypted chunks of rsm.config.encryption.enabled";
+        if (Of(config, "segment.format") is { } format && !format.Equals("kafka", StringComparison.OrdinalIgnoreCase))
+            return $"LogCluster cannot read segments in the format {format}";
+        if (config.RemoteLogMetadataManagerClassName?.EndsWith(".TopicBasedRemoteLogMetadataManager", StringComparison.Ordinal) == false)
+            return $"LogCluster cannot read the list of segments that {config.RemoteLogMetadataManagerClassName} keeps";
+        if (config.RemoteLogStorageUrl is { Length: > 0 })
+            return null;
+        if (config.RemoteLogStorageManagerClassName is not { } manager)
+            return $"this node has no {UrlKey}";
+        if (manager != PlugInClass)
+            return $"LogCluster cannot read the objects of {manager}";
+        return BackendOf(config) is "S3Storage" or "FileSystemStorage"
+            ? null
+            : "rsm.config.storage.backend.class is neither S3Storage nor FileSystemStorage";
+    }
+
+    /// <summary>Null unless <see cref="IsServed"/>. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    public static BucketSettings? From(NodeConfig config, string baseDirectory)
+    {
+        if (!IsServed(config))
+            return null;
+        var place = config.RemoteLogStorageUrl is { Length: > 0 } url ? FromUrl(url) : FromPlugIn(config);
+        return place with
+        {
+            Directory = place.Directory is null ? null : NodeSettings.FullPathOf(place.Directory, baseDirectory),
+            S3 = place.S3 is null
+                ? null
+                : place.S3 with
+                {
+                    AccessKeyId = Of(config, "storage.aws.access.key.id"),
+                    SecretAccessKey = Of(config, "storage.aws.secret.access.key"),
+                    SessionToken = Of(config, "storage.aws.session.token"),
+                },
+            PlugInChunkSize = NumberOf(config, PlugInPrefix + "chunk.size") ?? 4 << 20,
+            MetadataPartitionCount = NumberOf(config, TopicPrefix + "num.partitions") ?? 50,
+            MetadataReplicationFactor = NumberOf(config, TopicPrefix + "replication.factor"),
+            MetadataMinInSync = NumberOf(config, TopicPrefix + "min.isr") ?? 2,
+        };
+    }
+
+    private static BucketSettings FromUrl(string text)
+    {
+        if (!text.Contains("://", StringComparison.Ordinal))
+            return new(S3: null, text, "");
+        if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url is not ({ Scheme: "s3", Host.Length: > 0 } or { Scheme: "file" }))
+            throw new BrokerConfigurationException($"{UrlKey} must be s3://BUCKET/PREFIX, or a directory.");
+        if (url.IsFile)
+            return new(S3: null, url.LocalPath, "");
+        if (url.UserInfo.Length > 0)
+            throw new BrokerConfigurationException($"{UrlKey} must have no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
+        var (endpoint, region) = ((Uri?)null, (string?)null);
+        foreach (var option in url.Query.TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries))
+        {
+            switch (option.Split('=', 2))
+            {
+                case ["endpoint", var value]:
+                    endpoint = EndpointOf(Uri.UnescapeDataString(value), $"The endpoint in {UrlKey}");
+                    break;
+                case ["region", var value]:
+                    region = value;
+                    break;
+                default:
+                    throw new BrokerConfigurationException(
+                        $"{UrlKey} has the option {option.Split('=')[0]}; it takes endpoint and region."
+                    );
+            }
+        }
+
+        var prefix = Uri.UnescapeDataString(url.AbsolutePath).Trim('/');
+        return new(new(url.Host, endpoint, region, UsesPathStyle: endpoint is not null), Directory: null, prefix is "" ? "" : prefix + '/');
+    }
+
+    private static BucketSettings FromPlugIn(NodeConfig config)
+    {
+        var prefix = Of(config, "key.prefix") ?? "";
+        if (BackendOf(config) == "FileSystemStorage")
+            return new(S3: null, Required("storage.root"), prefix);
+        var endpoint = Of(config, "storage.s3.endpoint.url") is { } url ? EndpointOf(url, PlugInPrefix + "storage.s3.endpoint.url") : null;
+        var usesPathStyle = IsOn(config, "storage.s3.path.style.access.enabled");
+        return new(
+            new(Required("storage.s3.bucket.name"), endpoint, Of(config, "storage.s3.region"), usesPathStyle),
+            Directory: null,
+            prefix
+        );
+
+        string Required(string key) => Of(config, key) ?? throw new BrokerConfigurationException($"{PlugInPrefix}{key} is missing.");
+    }
+
+    private static Uri EndpointOf(string text, string name) =>
+        Uri.TryCreate(text, UriKind.Absolute, out var url) && url is { Scheme: "http" or "https", UserInfo: "" }
+            ? url
+            : throw new BrokerConfigurationException($"{name} must be http://HOST:PORT or https://HOST:PORT.");
+
+    private static string? BackendOf(NodeConfig config) => Of(config, "storage.backend.class")?.Split('.')[^1];
+
+    private static bool IsOn(NodeConfig config, string key) => bool.TryParse(Of(config, key), out var isOn) && isOn;
+
+    private static string? Of(NodeConfig config, string key) =>
+        config.OfPlugIns.GetValueOrDefault(PlugInPrefix + key) is { Length: > 0 } value ? value : null;
+
+    private static int? NumberOf(NodeConfig config, string key) =>
+        config.OfPlugIns.GetValueOrDefault(key) is not { } text ? null
+        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number > 0 ? number
+        : throw new BrokerConfigurationException($"{key} must be a number above 0.");
+
+    /// <summary>The address, without credentials.</summary>
+    public override string ToString() => $"{S3?.ToString() ?? Directory}/{KeyPrefix}".TrimEnd('/');
+}

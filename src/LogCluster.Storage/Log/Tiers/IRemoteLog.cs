@@ -1,0 +1,52 @@
+using System.Runtime.InteropServices;
+using LogCluster.Core.Security;
+using LogCluster.Storage.Checkpoints;
+
+namespace LogCluster.Storage;
+
+/// <summary>
+/// The part of a tiered log that is in the bucket (KIP-405): from the log start offset of a view to its local start offset. Thread-safe.
+/// </summary>
+public interface IRemoteLog
+{
+    /// <summary>How much is in the bucket, and what keeps more from getting there.</summary>
+    RemoteStatus Status { get; }
+
+    /// <summary>
+    /// Reads as <see cref="PartitionLog.Read"/> does, and never waits: what is not in memory is pending. A result without batches whose
+    /// next offset is beyond the wanted one says that there are no records in between.
+    /// </summary>
+    ReadResult Read(LogView view, in LogRead read);
+
+    /// <summary>The first record with this timestamp or a larger one; null without any. Throws <see cref="IOException"/>.</summary>
+    Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, Principal? user, CancellationToken cancellation);
+
+    /// <summary>The largest timestamp; -1 without any. Throws <see cref="IOException"/>.</summary>
+    Task<long> FindMaxTimestampAsync(LogView view, CancellationToken cancellation);
+
+    /// <summary>An offset below which all records are older than the timestamp. It needs no download, and is exact to a segment.</summary>
+    long FindEndOfOlder(LogView view, long timestampMs);
+
+    /// <summary>
+    /// Finds the end of a segment at which a follower can begin, and loads what it must know there. Null without such a segment. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    /// <param name="offsetMin">The follower begins here or later.</param>
+    /// <param name="prefersLatest">It begins as late as it can (KIP-1023), and otherwise as early.</param>
+    /// <param name="endOfEpoch">Asks the leader where an epoch ends in its log.</param>
+    Task<ReplicaStart?> FindStartAsync(long offsetMin, bool prefersLatest, Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch);
+}
+
+/// <summary>The arguments of <see cref="PartitionLog.Read"/>.</summary>
+/// <param name="User">Its share of the node's memory pays for downloads; null for the node's own work.</param>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct LogRead(long Offset, int MaxBytes, long UpToOffset, bool MinOneBatch, bool CommittedOnly, Principal? User);
+
+/// <summary>The state of a log at an offset, with which a replica can begin there without the records before.</summary>
+/// <param name="Producers">A producer snapshot; empty for an old segment that has none.</param>
+public sealed record ReplicaStart(long Offset, IReadOnlyList<EpochStart> Epochs, byte[] Producers);
+
+/// <param name="RemoteBytes">The size of the log's segments in the bucket.</param>
+/// <param name="PendingBytes">The size of the sealed segments that are only on disk.</param>
+/// <param name="Problem">Why the last copy or read has failed, as the end of a sentence; null if it has not.</param>
+public sealed record RemoteStatus(long RemoteBytes, long PendingBytes, string? Problem);

@@ -1,0 +1,178 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Node.Settings;
+using LogCluster.Storage.Objects;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Objects;
+
+/// <summary>
+/// The objects of segments in an <see cref="IObjectStore"/>, within the node's rates. A call that makes no progress for a minute fails.
+/// A fault of the store is an <see cref="IOException"/>, and a damaged object an <see cref="InvalidDataException"/>. Thread-safe.
+/// Disposing fails all calls.
+/// </summary>
+public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConfig config, TimeProvider time) : IDisposable
+{
+    private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(1);
+
+    /// <summary>Six times the default limits of the offset index and the time index together.</summary>
+    private const int IndexesBytesMax = 128 << 20;
+
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Pacer _copying = new(time);
+    private readonly Pacer _reading = new(time);
+
+    public BucketSettings Settings => settings;
+
+    public TieringMetrics? Metrics { get; set; }
+
+    public SegmentKeys Keys => new(settings.KeyPrefix, config.Current.RemoteLogStorageCopyId);
+
+    /// <param name="content">Fills the buffer with the next bytes.</param>
+    public Task PutAsync(RemoteSegment segment, string ending, long lengthBytes, Action<Memory<byte>> content) =>
+        CallAsync(BucketOperation.Copy, deadline => store.PutAsync(
+                Keys.Of(segment, ending),
+                lengthBytes,
+                async next =>
+                {
+                    deadline.CancelAfter(Timeout.InfiniteTimeSpan);
+                    await _copying.PayAsync(next.Length, config.Current.RemoteLogManagerCopyMaxBytesPerSecond, deadline.Token);
+                    deadline.CancelAfter(StallMax);
+                    content(next);
+                    Metrics?.OnTransferred(BucketOperation.Copy, next.Length);
+                },
+                deadline.Token
+            ));
+
+    public Task PutAsync(RemoteSegment segment, string ending, ReadOnlyMemory<byte> bytes) =>
+        PutAsync(segment, ending, bytes.Length, next =>
+        {
+            bytes[..next.Length].CopyTo(next);
+            bytes = bytes[next.Length..];
+        });
+
+    /// <summary>Deletes the objects of a segment and the remains of their puts, unless this cluster has only inherited them.</summary>
+    public async Task DeleteAsync(RemoteSegment segment)
+    {
+        var keys = Keys;
+        if (!keys.IsOwn(segment))
+            return;
+
+        // The only put that can have several parts.
+        await CallAsync(BucketOperation.Delete, deadline => store.AbortPutsAsync(keys.Of(segment, SegmentKeys.Log), deadline.Token));
+        foreach (var ending in new[] { SegmentKeys.Manifest, SegmentKeys.Indexes, SegmentKeys.Log })
+            await CallAsync(BucketOperation.Delete, deadline => store.DeleteAsync(keys.Of(segment, ending), deadline.Token));
+    }
+
+    /// <summary>Reads the manifest and the indexes of a segment, and checks them. The caller disposes the buffer.</summary>
+    public async Task<(SegmentManifest Manifest, PooledBuffer Indexes)> ReadIndexesAsync(RemoteSegment segment)
+    {
+        using var text = new PooledBuffer(SegmentManifest.SizeBytesMax);
+        var textBytes = await ReadAsync(segment, SegmentKeys.Manifest, 0, text.Memory);
+        var manifest = SegmentManifest.Parse(text.Memory[..textBytes], segment);
+        if (manifest.IndexesBytes > IndexesBytesMax)
+            throw new InvalidDataException("its indexes are too large");
+        var indexes = new PooledBuffer(manifest.IndexesBytes);
+        try
+        {
+            await ReadExactlyAsync(segment, SegmentKeys.Indexes, 0, indexes.Memory);
+            return segment.Checksum is { } known && known != Crc32C.Append(Crc32C.Compute(text.Span[..textBytes]), indexes.Span)
+                ? throw new InvalidDataException("its manifest or its indexes are damaged")
+                : (manifest, indexes);
+        }
+        catch
+        {
+            indexes.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Fills the buffer with the bytes that the segment's file had from a position on.</summary>
+    public async Task ReadLogAsync(RemoteSegment segment, SegmentManifest manifest, int position, Memory<byte> destination)
+    {
+        if (manifest.CompressedPositions is not { } positions)
+        {
+            await ReadExactlyAsync(segment, SegmentKeys.Log, position, destination);
+            return;
+        }
+
+        using var plain = new PooledBuffer(Math.Min(manifest.ChunkSize, segment.SizeBytes) + 1);
+        while (!destination.IsEmpty)
+        {
+            var (chunk, skipped) = Math.DivRem(position, manifest.ChunkSize);
+            using var compressed = new PooledBuffer(positions[chunk + 1] - positions[chunk]);
+            await ReadExactlyAsync(segment, SegmentKeys.Log, positions[chunk], compressed.Memory);
+            var count = Math.Min(destination.Length, SegmentManifest.Decompress(compressed.Span, plain.Span) - skipped);
+            if (count <= 0)
+                throw new InvalidDataException("a compressed chunk is too short");
+            plain.Memory.Slice(skipped, count).CopyTo(destination);
+            destination = destination[count..];
+            position += count;
+        }
+    }
+
+    private async Task ReadExactlyAsync(RemoteSegment segment, string ending, long position, Memory<byte> destination)
+    {
+        if (!destination.IsEmpty && await ReadAsync(segment, ending, position, destination) < destination.Length)
+            throw new InvalidDataException($"its {ending} object is too short");
+    }
+
+    private async Task<int> ReadAsync(RemoteSegment segment, string ending, long position, Memory<byte> destination)
+    {
+        var count = 0;
+        await CallAsync(BucketOperation.Read, async deadline =>
+        {
+            count = await store.ReadAsync(Keys.Of(segment, ending), position, destination, deadline.Token);
+            Metrics?.OnTransferred(BucketOperation.Read, count);
+            await _reading.PayAsync(count, config.Current.RemoteLogManagerFetchMaxBytesPerSecond, _stop.Token);
+        });
+        return count;
+    }
+
+    private async Task CallAsync(BucketOperation operation, Func<CancellationTokenSource, Task> call)
+    {
+        using var deadline = new CancellationTokenSource(StallMax, time);
+        using var stopping = _stop.Token.Register(deadline.Cancel);
+        try
+        {
+            deadline.Token.ThrowIfCancellationRequested();
+            await call(deadline);
+        }
+        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
+        {
+            throw new IOException("the node is stopping");
+        }
+        catch (OperationCanceledException)
+        {
+            Metrics?.OnFailed(operation);
+            throw new IOException($"{settings} has not answered for a minute");
+        }
+        catch (IOException)
+        {
+            Metrics?.OnFailed(operation);
+            throw;
+        }
+    }
+
+    public void Dispose() => _stop.Cancel();
+
+    /// <summary>Spaces transfers, so that each waits for the time that those before it have taken at the rate.</summary>
+    private sealed class Pacer(TimeProvider time)
+    {
+        private readonly Lock _lock = new();
+        private double _freeAtMs;
+
+        public Task PayAsync(int bytes, long bytesPerSecond, CancellationToken cancellation)
+        {
+            lock (_lock)
+            {
+                var monotonicMs = time.MonotonicMs();
+                var waitMs = Math.Max(0, _freeAtMs - monotonicMs);
+                _freeAtMs = monotonicMs + waitMs + (bytes * 1000.0 / bytesPerSecond);
+                return waitMs < 1
+                    ? Task.CompletedTask
+                    : Task.Delay(TimeSpan.FromMilliseconds(Math.Min(waitMs, int.MaxValue)), time, cancellation);
+            }
+        }
+    }
+}

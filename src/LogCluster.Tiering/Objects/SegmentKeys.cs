@@ -1,0 +1,60 @@
+using System.Globalization;
+using LogCluster.Core.Wire;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Objects;
+
+/// <summary>
+/// The keys of a segment's three objects, as Aiven's plug-in for Kafka has them: <c>PREFIX TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID</c> and
+/// an ending. The custom metadata of a segment may replace the prefix or the rest; it is a section of tagged fields. Immutable.
+/// </summary>
+/// <param name="copyId">Set in a cluster that was restored from another one. The keys name no cluster, so it needs its own prefix.</param>
+public sealed class SegmentKeys(string prefix, string? copyId)
+{
+    public const string Log = ".log";
+    public const string Indexes = ".indexes";
+    public const string Manifest = ".rsm-manifest";
+
+    private const int PrefixTag = 1;
+    private const int NameTag = 2;
+
+    private string? CopyPrefix => string.IsNullOrEmpty(copyId) ? null : $"{prefix}copy-{copyId}/";
+
+    /// <summary>The custom metadata of a new segment.</summary>
+    public byte[]? NewCustomMetadata()
+    {
+        if (CopyPrefix is not { } own)
+            return null;
+        using var writer = new WireWriter();
+        writer.WriteUnsignedVarint(1);
+        var start = writer.BeginTag(PrefixTag);
+        writer.WriteCompactString(own);
+        writer.EndTag(start);
+        return writer.WrittenSpan.ToArray();
+    }
+
+    /// <summary>False for a segment that this cluster has inherited. Its source may still need the objects.</summary>
+    public bool IsOwn(RemoteSegment segment) =>
+        CopyPrefix is null || FieldOf(segment, PrefixTag)?.EndsWith($"copy-{copyId}/", StringComparison.Ordinal) == true;
+
+    public string Of(RemoteSegment segment, string ending)
+    {
+        var (topic, id) = segment.Partition;
+        var name = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{topic}-{id.TopicId}/{id.Partition}/{segment.StartOffset:D20}-{segment.Id}"
+        );
+        return (FieldOf(segment, PrefixTag) ?? prefix) + (FieldOf(segment, NameTag) ?? name) + ending;
+    }
+
+    private static string? FieldOf(RemoteSegment segment, int tag)
+    {
+        if (segment.CustomMetadata is not { Length: > 0 } bytes)
+            return null;
+        var section = new WireReader(bytes);
+        if (section.ReadUnknownTags()?.Find(field => field.Tag == tag) is not { Data.IsEmpty: false } found)
+            return null;
+        var value = new WireReader(found.Data);
+        return value.ReadCompactNullableString();
+    }
+}

@@ -1,0 +1,52 @@
+using System.Diagnostics.Metrics;
+using LogCluster.Storage;
+
+namespace LogCluster.Tiering.Objects;
+
+/// <summary>The metrics of a node with a bucket. Thread-safe.</summary>
+public sealed class TieringMetrics
+{
+    private readonly Counter<long> _transferred;
+    private readonly Counter<long> _errors;
+
+    /// <param name="led">The tiered partitions that this node leads.</param>
+    public TieringMetrics(Meter meter, Func<IEnumerable<RemoteStatus>> led)
+    {
+        _transferred = meter.CreateCounter<long>("logcluster.remote.transferred", "By", "Bytes copied to the bucket, and read from it.");
+        _errors = meter.CreateCounter<long>("logcluster.remote.errors", null, "Calls of the bucket that failed or timed out.");
+        foreach (var operation in Enum.GetValues<BucketOperation>())
+            _errors.Add(0, LabelOf(operation));
+        meter.CreateObservableGauge(
+            "logcluster.remote.size",
+            () => led().Sum(status => status.RemoteBytes),
+            "By",
+            "Bytes in the bucket, of the partitions that this node leads."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.remote.pending",
+            () => led().Sum(status => status.PendingBytes),
+            "By",
+            "Bytes of sealed segments that the bucket lacks, of the partitions that this node leads."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.remote.failing.partitions",
+            () => led().Count(status => status.Problem is not null),
+            null,
+            "Partitions that this node leads whose last copy, deletion or read in the bucket has failed."
+        );
+    }
+
+    public void OnTransferred(BucketOperation operation, long bytes) => _transferred.Add(bytes, LabelOf(operation));
+
+    public void OnFailed(BucketOperation operation) => _errors.Add(1, LabelOf(operation));
+
+    private static KeyValuePair<string, object?> LabelOf(BucketOperation operation) => new("operation", operation.ToString());
+}
+
+/// <summary>What a node does in the bucket. The names are labels of a metric.</summary>
+public enum BucketOperation
+{
+    Copy,
+    Read,
+    Delete,
+}

@@ -1,0 +1,226 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Segments;
+using LogCluster.Tiering.Objects;
+using LogCluster.Tiering.Segments;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Tiering.Reading;
+
+/// <summary>
+/// The segments that one replica has in the bucket. It finds an offset in the <see cref="SegmentChain"/> of its own epochs, so it never
+/// serves records of a log that an election has replaced. An offset that no segment has is an error: it is never skipped. Thread-safe.
+/// </summary>
+public sealed class RemoteLog : IRemoteLog
+{
+    private readonly TieringServices _services;
+    private readonly SegmentReader _reader;
+
+    /// <summary>Reaches 1 when the list of segments has been read for the first time.</summary>
+    private readonly OffsetMonitor _known;
+
+    /// <summary>By <see cref="BucketOperation"/>.</summary>
+    private readonly string?[] _problems = new string?[3];
+
+    private volatile SegmentChain? _chain;
+
+    public RemoteLog(Partition replica, TieringServices services)
+    {
+        (Replica, _services) = (replica, services);
+        Name = new(replica.TopicPartition.Topic, new(replica.TopicId, replica.TopicPartition.Partition));
+        _known = new(services.Time);
+        _reader = new(services.Bucket, services.Cache, (segment, fault) =>
+            Report(
+                BucketOperation.Read,
+                fault is null ? null : $"{services.Bucket.Keys.Of(segment, SegmentKeys.Log)} cannot be read: {fault.Message}"
+            )
+        );
+    }
+
+    public Partition Replica { get; }
+
+    public RemotePartition Name { get; }
+
+    public RemoteStatus Status
+    {
+        get
+        {
+            var (view, copiedEnd) = (Replica.Log.View, Replica.Log.Tier.CopiedEndOffset);
+            var remoteBytes = _chain?.Within(view.LogStartOffset, long.MaxValue).Sum(extent => extent.SizeBytes) ?? 0;
+            var pendingBytes = Replica.Log.Config.Tier is { IsCopyDisabled: false } ? view.SealedBytesFrom(copiedEnd) : 0;
+            return new(remoteBytes, pendingBytes, Array.Find(_problems, problem => problem is not null));
+        }
+    }
+
+    /// <summary>Notes how the last operation of a kind has ended, and logs a new problem.</summary>
+    /// <param name="problem">The end of a sentence; null after a success.</param>
+    public void Report(BucketOperation operation, string? problem)
+    {
+        if (Interlocked.Exchange(ref _problems[(int)operation], problem) is null && problem is not null && !Replica.IsClosed)
+            _services.Logger.LogTieringFailed(Name, problem);
+    }
+
+    /// <summary>Reads the newest list of segments. Throws <see cref="IOException"/>.</summary>
+    public async Task RefreshAsync() => await _services.Catalog.RefreshAsync(Name.Id);
+
+    /// <summary>Lets readers in. Call it when the log has its epochs and its start offset by the list of segments.</summary>
+    public void OnKnown() => _known.Advance(1);
+
+    /// <summary>The chain for these epochs, by the last refresh; null before the first.</summary>
+    public SegmentChain? ChainOf(IReadOnlyList<EpochStart> history)
+    {
+        if (_services.Catalog.Find(Name.Id) is not { } segments)
+            return null;
+        return _chain is { } known && ReferenceEquals(known.Segments, segments) && ReferenceEquals(known.History, history)
+            ? known
+            : _chain = new(segments, history, _services.Rules);
+    }
+
+    private SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
+
+    public ReadResult Read(LogView view, in LogRead read)
+    {
+        if (Chain is not { } chain)
+            return ReadResult.Pending(_known.Current > 0 ? null : _known);
+        var extents = chain.Within(read.Offset, view.LocalStartOffset).Take(2).ToList();
+        if (extents is not [var extent, ..] || extent.FromOffset > read.Offset)
+            return ReadResult.Failed(OnGap(read.Offset) ? ErrorCode.KafkaStorageError : ErrorCode.OffsetOutOfRange);
+        var result = _reader.Read(extent, extents.ElementAtOrDefault(1)?.Segment, read);
+        if (result.Slice is null || !read.CommittedOnly || result.AbortedTransactions is not null)
+            return result;
+        try
+        {
+            var aborted = new List<AbortedTransaction>();
+            if (CollectAborted(chain, view, read, result.NextOffset, aborted) is not { } obstacle)
+                return result with { AbortedTransactions = aborted };
+            result.Slice.Dispose();
+            return obstacle;
+        }
+        catch
+        {
+            result.Slice.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>False if retention has only just passed the offset.</summary>
+    private bool OnGap(long offset)
+    {
+        if (offset < Replica.Log.LogStartOffset)
+            return false;
+        Report(BucketOperation.Read, $"neither the disk nor a known segment in the bucket has offset {offset}");
+        return true;
+    }
+
+    /// <summary>
+    /// Follows the transaction indexes from the read on, through the bucket and then the disk, until an entry shows that no transaction
+    /// from below the end of the read was open any more. Returns null when it has them all, and otherwise the result of the read.
+    /// </summary>
+    private ReadResult? CollectAborted(SegmentChain chain, LogView view, in LogRead read, long endOffset, List<AbortedTransaction> found)
+    {
+        var coveredTo = read.Offset;
+        foreach (
+            var (segment, fromOffset, extentEnd) in chain
+                .Within(read.Offset, view.LocalStartOffset)
+                .TakeWhile(next => next.FromOffset == coveredTo)
+        )
+        {
+            coveredTo = extentEnd;
+            Lookup missing = default;
+            if ((segment.MayHaveAborts ? _reader.FindOutline(segment, read.User, out missing)?.Aborted : []) is not { } aborted)
+                return SegmentReader.ResultOf(missing);
+            foreach (var entry in aborted.Where(entry => entry.LastOffset >= fromOffset && entry.LastOffset < extentEnd))
+            {
+                if (entry.FirstOffset < endOffset)
+                    found.Add(entry);
+                if (entry.LastStableOffset >= endOffset)
+                    return null;
+            }
+
+            if (!_services.Rules.SeeksAbortsInLaterSegments)
+                return null;
+        }
+
+        if (coveredTo < view.LocalStartOffset)
+            return ReadResult.Failed(OnGap(coveredTo) ? ErrorCode.KafkaStorageError : ErrorCode.OffsetOutOfRange);
+        return LogTier.TryCollectAborted(view, read.Offset, endOffset, found) ? null : ReadResult.Pending(_known);
+    }
+
+    public async Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, Principal? user, CancellationToken cancellation)
+    {
+        foreach (var extent in await ExtentsAsync(view, cancellation))
+        {
+            if (
+                extent.Segment.MaxTimestampMs >= timestampMs
+                && await _reader.FindByTimestampAsync(extent, timestampMs, user, cancellation) is { } found
+            )
+                return found;
+        }
+
+        return null;
+    }
+
+    public async Task<long> FindMaxTimestampAsync(LogView view, CancellationToken cancellation) =>
+        (await ExtentsAsync(view, cancellation)).Select(extent => extent.Segment.MaxTimestampMs).Append(-1).Max();
+
+    /// <summary>All extents below the local start offset. A search that passed over a gap would make its consumer skip.</summary>
+    private async Task<IEnumerable<Extent>> ExtentsAsync(LogView view, CancellationToken cancellation)
+    {
+        for (var waitedMs = 0; _known.Current == 0 && waitedMs < 30_000 && !Replica.IsClosed; waitedMs += 250)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            await _known.WaitForAsync(1, TimeSpan.FromMilliseconds(250));
+        }
+
+        var startOffset = Math.Max(view.LogStartOffset, Replica.Log.LogStartOffset);
+        return Chain is { } chain && chain.EndOfRunFrom(startOffset) >= view.LocalStartOffset
+            ? chain.Within(startOffset, view.LocalStartOffset)
+            : throw new IOException($"not all remote segments of {Name} are known");
+    }
+
+    public long FindEndOfOlder(LogView view, long timestampMs)
+    {
+        var endOffset = view.LogStartOffset;
+        foreach (var extent in Chain?.Within(endOffset, view.LocalStartOffset) ?? [])
+        {
+            if (extent.FromOffset > endOffset || extent.Segment.MaxTimestampMs >= timestampMs)
+                break;
+            endOffset = extent.EndOffset;
+        }
+
+        return endOffset;
+    }
+
+    public async Task<ReplicaStart?> FindStartAsync(long offsetMin, bool prefersLatest, Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch)
+    {
+        var segments = await _services.Catalog.RefreshAsync(Name.Id);
+        var ends = new Dictionary<LeaderEpoch, OffsetAndEpoch>();
+        var candidates = segments.ById.Values.Where(segment => _services.Rules.Counts(segment) && segment.EndOffset >= offsetMin);
+        foreach (var segment in candidates.OrderBy(segment => prefersLatest ? -segment.EndOffset : segment.EndOffset))
+        {
+            // Only a segment that the leader's log has to its end shows the state of that log.
+            var epoch = segment.EpochAt(segment.EndOffset - 1);
+            if (!ends.TryGetValue(epoch, out var end))
+                ends[epoch] = end = await endOfEpoch(epoch);
+            if (end.Epoch == epoch && end.Offset >= segment.EndOffset)
+                return await _reader.LoadStartAsync(segment);
+        }
+
+        return null;
+    }
+}
+
+/// <summary>What the tiered logs of a node share.</summary>
+public sealed record TieringServices(
+    NodeId Self,
+    Bucket Bucket,
+    SegmentCatalog Catalog,
+    DownloadCache Cache,
+    TieringRules Rules,
+    TimeProvider Time,
+    ILogger Logger
+);

@@ -1,0 +1,234 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Records;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Storage.Producers;
+using LogCluster.Storage.Segments;
+using LogCluster.Tiering.Objects;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Reading;
+
+/// <summary>Reads the segments of one partition from the bucket, through the node's <see cref="DownloadCache"/>. Thread-safe.</summary>
+/// <param name="downloaded">Learns how each download has ended: with null, or with its fault.</param>
+public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<RemoteSegment, Exception?> downloaded)
+{
+    /// <summary>A piece that is larger would endanger the node. Only an offset index that is nearly empty leads to one.</summary>
+    private const int PieceBytesMax = 256 << 20;
+
+    /// <summary>With the default of <c>index.interval.bytes</c> a segment has so many bytes for each byte of its indexes.</summary>
+    private const int BytesPerIndexByte = 200;
+
+    private const int OutlinePiece = -1;
+
+    /// <summary>What a read returns for a download that is not here.</summary>
+    public static ReadResult ResultOf(in Lookup missing) =>
+        missing.Fault switch
+        {
+            null => ReadResult.Pending(missing.Loading),
+            InvalidDataException => ReadResult.Failed(ErrorCode.CorruptMessage),
+            _ => ReadResult.Failed(ErrorCode.KafkaStorageError),
+        };
+
+    /// <summary>An outline needs no pin. Null if it is not here; <paramref name="missing"/> then says why.</summary>
+    public SegmentOutline? FindOutline(RemoteSegment segment, Principal? user, out Lookup missing)
+    {
+        using var lookup = cache.Find(OutlineOf(segment), user);
+        missing = lookup with { Pin = null };
+        return (SegmentOutline?)lookup.Pin?.Value;
+    }
+
+    /// <summary>
+    /// Reads from one piece, and prefetches the next. A result without batches has the end of the extent as its next offset if there are
+    /// no more in it. It lists no aborted transactions, but an empty list says that none of its batches is in a transaction.
+    /// </summary>
+    /// <param name="next">The segment that follows; null if the disk does.</param>
+    public ReadResult Read(Extent extent, RemoteSegment? next, in LogRead read)
+    {
+        if (FindOutline(extent.Segment, read.User, out var missing) is not { } outline)
+            return ResultOf(missing);
+        for (var index = outline.PieceFor(read.Offset); index < outline.PieceCount; index++)
+        {
+            var lookup = cache.Find(PieceOf(extent.Segment, outline, index), read.User);
+            if (lookup.Pin is not { Value: Piece piece } pin)
+                return ResultOf(lookup);
+            if (read.Offset >= piece.NextOffset)
+            {
+                pin.IsPassed = true;
+                pin.Dispose();
+                continue;
+            }
+
+            // A reader that wants one batch, such as the search for the age of a backlog, will not go on.
+            if (read.MaxBytes > RecordBatchLayout.HeaderSizeBytes)
+                Prefetch(extent.Segment, outline, index + 1, next, read.User);
+            return Slice(pin, piece, extent.EndOffset, read);
+        }
+
+        return ReadResult.Empty(extent.EndOffset);
+    }
+
+    private void Prefetch(RemoteSegment segment, SegmentOutline outline, int index, RemoteSegment? next, Principal? user)
+    {
+        if (index < outline.PieceCount)
+            cache.Find(PieceOf(segment, outline, index), user, isPrefetch: true);
+        else if (next is not null)
+            cache.Find(OutlineOf(next), user, isPrefetch: true);
+    }
+
+    /// <summary>Takes over the pin.</summary>
+    private static ReadResult Slice(IPin pin, Piece piece, long endOffset, in LogRead read)
+    {
+        var (from, to, nextOffset, hasTransaction) = (0, 0, read.Offset, false);
+        foreach (var batch in new RecordBatchEnumerator(piece.Bytes.Span))
+        {
+            var header = batch.Header;
+            if (header.NextOffset <= read.Offset)
+            {
+                from = to += header.SizeBytes;
+                continue;
+            }
+
+            if (header.BaseOffset >= endOffset && to == from)
+                nextOffset = endOffset;
+            var fits = to - from + header.SizeBytes <= read.MaxBytes || (read.MinOneBatch && to == from);
+            if (!fits || header.BaseOffset >= endOffset || header.NextOffset > read.UpToOffset)
+                break;
+            (to, nextOffset) = (to + header.SizeBytes, header.NextOffset);
+            hasTransaction |= header.IsTransactional;
+        }
+
+        pin.IsPassed = to == piece.Bytes.Length;
+        if (to > from)
+            return new(ErrorCode.None, new LogSlice(piece.Bytes.Memory[from..to], pin), nextOffset, hasTransaction ? null : []);
+        pin.Dispose();
+        return ReadResult.Empty(nextOffset);
+    }
+
+    /// <summary>The first record of an extent with this timestamp or a larger one. Throws <see cref="IOException"/>.</summary>
+    public async Task<FoundRecord?> FindByTimestampAsync(Extent extent, long timestampMs, Principal? user, CancellationToken cancellation)
+    {
+        SegmentOutline outline;
+        using (var outlined = await LoadAsync(OutlineOf(extent.Segment), user, cancellation))
+            outline = (SegmentOutline)outlined.Value!;
+        var first = Math.Max(outline.PieceForTimestamp(timestampMs), outline.PieceFor(extent.FromOffset));
+        for (var index = first; index < outline.PieceCount; index++)
+        {
+            using var pin = await LoadAsync(PieceOf(extent.Segment, outline, index), user, cancellation);
+            var piece = (Piece)pin.Value!;
+            pin.IsPassed = true;
+            var found = Search(piece.Bytes.Span, extent.FromOffset, timestampMs);
+            if (found is not null || piece.NextOffset >= extent.EndOffset)
+                return found?.Offset < extent.EndOffset ? found : null;
+        }
+
+        return null;
+    }
+
+    private static FoundRecord? Search(ReadOnlySpan<byte> batches, long offsetMin, long timestampMs)
+    {
+        foreach (var batch in new RecordBatchEnumerator(batches))
+        {
+            if (FoundRecord.FirstIn(batch, timestampMs, offsetMin) is { } found)
+                return found;
+        }
+
+        return null;
+    }
+
+    /// <summary>The epochs and the producers at the end of a segment. Throws <see cref="IOException"/>.</summary>
+    public async Task<ReplicaStart> LoadStartAsync(RemoteSegment segment)
+    {
+        var download = OutlineOf(segment) with { Key = new(segment.Id, OutlinePiece - 1), Run = () => ReportAsync(segment, RunAsync) };
+        using var pin = await LoadAsync(download, user: null, CancellationToken.None);
+        pin.IsPassed = true;
+        return ((LoadedStart)pin.Value!).Start;
+
+        async Task<IDownloaded> RunAsync()
+        {
+            var (manifest, indexes) = await bucket.ReadIndexesAsync(segment);
+            using var _ = indexes;
+            var epochs = LeaderEpochCheckpoint.TryParse(Encoding.UTF8.GetString(manifest.Slice(indexes.Span, IndexKind.LeaderEpoch)));
+            var producers = manifest.Slice(indexes.Span, IndexKind.ProducerSnapshot).ToArray();
+            if (epochs is null || (producers.Length > 0 && ProducerSnapshot.TryDecode(producers) is null))
+                throw new InvalidDataException("its leader epochs or its producers are damaged");
+            return new LoadedStart(new(segment.EndOffset, epochs.FindAll(entry => entry.StartOffset < segment.EndOffset), producers));
+        }
+    }
+
+    private async Task<IPin> LoadAsync(Download download, Principal? user, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            var lookup = cache.Find(download, user);
+            if (lookup.Pin is { } pin)
+                return pin;
+            if (lookup.Fault is { } fault)
+                throw new IOException(fault.Message, fault);
+            await lookup.Loading!.WaitForAsync(1, TimeSpan.FromMilliseconds(250));
+        }
+    }
+
+    private Download OutlineOf(RemoteSegment segment) =>
+        new(new(segment.Id, OutlinePiece), SegmentManifest.SizeBytesMax + (segment.SizeBytes / BytesPerIndexByte), () =>
+            ReportAsync(segment, async () =>
+            {
+                var (manifest, indexes) = await bucket.ReadIndexesAsync(segment);
+                using var _ = indexes;
+                return new SegmentOutline(segment, manifest, indexes.Span, cache.PieceBytes);
+            })
+        );
+
+    private Download PieceOf(RemoteSegment segment, SegmentOutline outline, int index)
+    {
+        var (position, length) = outline.RangeOf(index);
+        var unpackingBytes = outline.Manifest.CompressedPositions is null
+            ? 0
+            : 2L * Math.Min(outline.Manifest.ChunkSize, segment.SizeBytes);
+        var isTooLarge = length + unpackingBytes > PieceBytesMax;
+        return new(new(segment.Id, index), isTooLarge ? 0 : length + unpackingBytes, () => ReportAsync(segment, RunAsync));
+
+        async Task<IDownloaded> RunAsync()
+        {
+            if (isTooLarge)
+                throw new InvalidDataException("its offset index has too few entries to read it in pieces");
+            var bytes = new PooledBuffer(length);
+            try
+            {
+                await bucket.ReadLogAsync(segment, outline.Manifest, position, bytes.Memory);
+                return new Piece(bytes, outline.Check(index, bytes.Span));
+            }
+            catch
+            {
+                bytes.Dispose();
+                throw;
+            }
+        }
+    }
+
+    private async Task<IDownloaded> ReportAsync(RemoteSegment segment, Func<Task<IDownloaded>> download)
+    {
+        try
+        {
+            var value = await download();
+            downloaded(segment, null);
+            return value;
+        }
+        catch (Exception e) when (e is IOException or InvalidDataException)
+        {
+            downloaded(segment, e);
+            throw;
+        }
+    }
+
+    private sealed record LoadedStart(ReplicaStart Start) : IDownloaded
+    {
+        public long SizeBytes => Start.Producers.Length;
+
+        public void Dispose() { }
+    }
+}

@@ -1,0 +1,198 @@
+using System.Buffers.Binary;
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Protocol;
+using LogCluster.Storage.Checkpoints;
+
+namespace LogCluster.Tiering.Segments;
+
+/// <summary>
+/// The records of <c>__remote_log_metadata</c>, as Kafka writes them (KIP-405). A value has the version of the frame, the type and the
+/// version of the message as unsigned varints, and then the message. Keys are neither written nor read. Pure.
+/// </summary>
+public static class RemoteRecords
+{
+    private const uint FrameVersion = 1;
+    private const uint SegmentType = 0;
+    private const uint UpdateType = 1;
+    private const uint DeletionType = 2;
+
+    /// <summary>The partition of that topic with the records of a partition: murmur2 of the hash code that Java gives it.</summary>
+    public static int ShardOf(TopicIdPartition id, int shardCount)
+    {
+        Span<byte> key = stackalloc byte[sizeof(int)];
+        var hash = unchecked((31 * ((31 * (31 + Fold(id.TopicId.Low))) + Fold(id.TopicId.High))) + id.Partition);
+        BinaryPrimitives.WriteInt32BigEndian(key, hash);
+        return Partitioner.ForKey(key, shardCount);
+
+        static int Fold(ulong half) => unchecked((int)(half ^ (half >> 32)));
+    }
+
+    public static byte[] OfStart(RemoteSegment segment, NodeId broker) =>
+        Encode(
+            SegmentType,
+            new RemoteLogSegmentMetadataRecord
+            {
+                Segment = new()
+                {
+                    Partition = new()
+                    {
+                        Name = segment.Partition.Topic,
+                        TopicId = segment.Partition.Id.TopicId,
+                        Index = segment.Partition.Id.Partition,
+                    },
+                    Id = segment.Id,
+                },
+                StartOffset = segment.StartOffset,
+                EndOffset = segment.EndOffset - 1,
+                BrokerId = broker.Value,
+                MaxTimestampMs = segment.MaxTimestampMs,
+                EventTimestampMs = segment.EventMs,
+                LeaderEpochs =
+                [
+                    .. segment.Epochs.Select(entry => new RemoteLogSegmentMetadataRecord.SegmentLeaderEpoch
+                    {
+                        LeaderEpoch = entry.Epoch.Value,
+                        Offset = entry.StartOffset,
+                    }),
+                ],
+                SizeBytes = segment.SizeBytes,
+                CustomMetadata = CustomMetadataOf(segment),
+                State = (sbyte)segment.State,
+                TxnIndexEmpty = !segment.MayHaveAborts,
+            }
+        );
+
+    /// <param name="isSweep">See <see cref="RemoteLogSegmentMetadataUpdateRecord.IsSweep"/>.</param>
+    public static byte[] OfUpdate(RemoteSegment segment, NodeId broker, bool isSweep = false) =>
+        Encode(
+            UpdateType,
+            new RemoteLogSegmentMetadataUpdateRecord
+            {
+                Segment = new()
+                {
+                    Partition = new()
+                    {
+                        Name = segment.Partition.Topic,
+                        TopicId = segment.Partition.Id.TopicId,
+                        Index = segment.Partition.Id.Partition,
+                    },
+                    Id = segment.Id,
+                },
+                BrokerId = broker.Value,
+                EventTimestampMs = segment.EventMs,
+                CustomMetadata = CustomMetadataOf(segment),
+                State = (sbyte)segment.State,
+                IsSweep = isSweep,
+                Checksum = segment is { State: SegmentState.CopyFinished, Checksum: { } checksum } ? checksum : -1,
+                IsGapless = segment is { State: SegmentState.CopyFinished, IsGapless: true },
+            }
+        );
+
+    /// <summary>DELETE_PARTITION_MARKED.</summary>
+    public static byte[] OfTopicDeletion(RemotePartition partition, NodeId broker, long wallClockMs) =>
+        Encode(
+            DeletionType,
+            new RemotePartitionDeleteMetadataRecord
+            {
+                Partition = new()
+                {
+                    Name = partition.Topic,
+                    TopicId = partition.Id.TopicId,
+                    Index = partition.Id.Partition,
+                },
+                BrokerId = broker.Value,
+                EventTimestampMs = wallClockMs,
+            }
+        );
+
+    /// <summary>
+    /// Returns the partition that a record is about, with its segments after it. Null for a value that is no such record, and for an
+    /// update whose segment is unknown: somebody may have trimmed the topic.
+    /// </summary>
+    public static (TopicIdPartition Id, PartitionSegments Segments)? Apply(
+        ReadOnlyMemory<byte> value,
+        Func<TopicIdPartition, PartitionSegments> find
+    )
+    {
+        var reader = new WireReader(value);
+        var (frame, type, version) = (reader.ReadUnsignedVarint(), reader.ReadUnsignedVarint(), reader.ReadUnsignedVarint());
+        switch (frame == FrameVersion && version == 0 ? type : uint.MaxValue)
+        {
+            case SegmentType:
+                var started = RemoteLogSegmentMetadataRecord.Read(ref reader, version: 0);
+                return reader.Failed || ToSegment(started) is not { } segment
+                    ? null
+                    : (segment.Partition.Id, find(segment.Partition.Id).With(segment));
+            case UpdateType:
+                var update = RemoteLogSegmentMetadataUpdateRecord.Read(ref reader, version: 0);
+                return reader.Failed ? null : Apply(update, find(new(update.Segment.Partition.TopicId, update.Segment.Partition.Index)));
+            case DeletionType:
+                var deletion = RemotePartitionDeleteMetadataRecord.Read(ref reader, version: 0);
+                var id = new TopicIdPartition(deletion.Partition.TopicId, deletion.Partition.Index);
+                return reader.Failed ? null : (id, find(id) with { IsTopicDeleted = true });
+            default:
+                return null;
+        }
+    }
+
+    private static (TopicIdPartition Id, PartitionSegments Segments)? Apply(
+        RemoteLogSegmentMetadataUpdateRecord update,
+        PartitionSegments known
+    )
+    {
+        if (!known.ById.TryGetValue(update.Segment.Id, out var segment))
+            return null;
+        var changed = segment with
+        {
+            State = (SegmentState)update.State,
+            EventMs = update.EventTimestampMs,
+            CustomMetadata = update.CustomMetadata?.ToArray() ?? segment.CustomMetadata,
+            Checksum = update.Checksum >= 0 ? (uint)update.Checksum : null,
+            IsGapless = update.IsGapless,
+        };
+        return (segment.Partition.Id, known.With(changed, update.IsSweep));
+    }
+
+    private static RemoteSegment? ToSegment(RemoteLogSegmentMetadataRecord record)
+    {
+        if (record.StartOffset < 0 || record.EndOffset < record.StartOffset || record.EndOffset == long.MaxValue || record.SizeBytes < 0)
+            return null;
+        var partition = new RemotePartition(
+            record.Segment.Partition.Name,
+            new(record.Segment.Partition.TopicId, record.Segment.Partition.Index)
+        );
+        var epochs = record
+            .LeaderEpochs.OrderBy(entry => entry.LeaderEpoch)
+            .Select(entry => new EpochStart(new(entry.LeaderEpoch), entry.Offset));
+        return new(
+            partition,
+            record.Segment.Id,
+            record.StartOffset,
+            record.EndOffset + 1,
+            record.MaxTimestampMs,
+            record.SizeBytes,
+            [.. epochs]
+        )
+        {
+            State = (SegmentState)record.State,
+            EventMs = record.EventTimestampMs,
+            MayHaveAborts = !record.TxnIndexEmpty,
+            CustomMetadata = record.CustomMetadata?.ToArray(),
+        };
+    }
+
+    /// <summary>A null array would become empty bytes.</summary>
+    private static ReadOnlyMemory<byte>? CustomMetadataOf(RemoteSegment segment) =>
+        segment.CustomMetadata is { } bytes ? new ReadOnlyMemory<byte>?(bytes) : null;
+
+    private static byte[] Encode(uint type, IMessage message)
+    {
+        using var writer = new WireWriter();
+        writer.WriteUnsignedVarint(FrameVersion);
+        writer.WriteUnsignedVarint(type);
+        writer.WriteUnsignedVarint(0);
+        message.Write(writer, version: 0);
+        return writer.WrittenSpan.ToArray();
+    }
+}

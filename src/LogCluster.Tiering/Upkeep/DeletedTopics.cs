@@ -1,0 +1,108 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Runtime;
+using LogCluster.Tiering.Reading;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Upkeep;
+
+/// <summary>
+/// Removes the segments of deleted topics. That a topic is missing from the metadata proves nothing: this node may be behind, or the
+/// metadata may have been recovered from a loss. So the brokers that see a deletion record it in <c>__remote_log_metadata</c>, and the
+/// leader of that record's partition deletes the segments. <see cref="Note"/> is for any thread, the rest for the loop of the manager.
+/// </summary>
+internal sealed class DeletedTopics(TieringServices services)
+{
+    private readonly SegmentTransfers _transfers = new(services);
+    private readonly Lock _lock = new();
+
+    /// <summary>The deletions that this node has seen, and not recorded yet.</summary>
+    private readonly List<RemotePartition> _notes = [];
+
+    /// <summary>The sweep under way; it never fails.</summary>
+    public Task Sweep { get; private set; } = Task.CompletedTask;
+
+    public bool HasNotes
+    {
+        get
+        {
+            lock (_lock)
+                return _notes.Count > 0;
+        }
+    }
+
+    /// <summary>Notes the partitions that this node had a replica of, or the records for. Some of those brokers will be up.</summary>
+    /// <param name="catalog"><c>__remote_log_metadata</c>; without it there are no segments.</param>
+    public void Note(TopicImage deleted, TopicImage? catalog)
+    {
+        if (catalog is null)
+            return;
+        foreach (var (index, placed) in deleted.Partitions)
+        {
+            var id = new TopicIdPartition(deleted.Id, index);
+            var shard = catalog.Partitions[RemoteRecords.ShardOf(id, catalog.Partitions.Count)];
+            if (!placed.Replicas.Contains(services.Self) && shard.Leader != services.Self)
+                continue;
+            lock (_lock)
+                _notes.Add(new(deleted.Name, id));
+        }
+    }
+
+    /// <summary>Does nothing while the last sweep runs.</summary>
+    /// <param name="abandonedBeforeMs">A copy that started later may still put its objects.</param>
+    public void StartSweep(TopicImage? catalog, long abandonedBeforeMs, NodeFailures failures)
+    {
+        if (!Sweep.IsCompleted)
+            return;
+        if (catalog is not null)
+        {
+            Sweep = SweepAsync(catalog, abandonedBeforeMs, failures);
+            return;
+        }
+
+        lock (_lock)
+            _notes.Clear();
+    }
+
+    private async Task SweepAsync(TopicImage catalog, long abandonedBeforeMs, NodeFailures failures)
+    {
+        RemotePartition? current = null;
+        try
+        {
+            while ((current = FirstNote()) is not null)
+            {
+                await _transfers.MarkDeletedAsync(current);
+                lock (_lock)
+                    _notes.Remove(current);
+            }
+
+            foreach (var (index, _) in catalog.Partitions.Where(shard => shard.Value.Leader == services.Self))
+            {
+                var orphans = (await services.Catalog.RefreshShardAsync(index))
+                    .Where(one => one.IsTopicDeleted)
+                    .SelectMany(one => one.ById.Values);
+                foreach (var segment in orphans.Where(one => one.State != SegmentState.CopyStarted || one.EventMs < abandonedBeforeMs))
+                {
+                    current = segment.Partition;
+                    await _transfers.DeleteAsync(segment);
+                    current = null;
+                }
+            }
+        }
+        catch (IOException e)
+        {
+            if (current is not null)
+                services.Logger.LogTieringFailed(current, $"the segments of this deleted topic stay for now: {e.Message}");
+        }
+        catch (Exception e)
+        {
+            failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
+        }
+    }
+
+    private RemotePartition? FirstNote()
+    {
+        lock (_lock)
+            return _notes.FirstOrDefault();
+    }
+}

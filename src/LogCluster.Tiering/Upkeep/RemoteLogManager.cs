@@ -1,0 +1,284 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Tiering.Objects;
+using LogCluster.Tiering.Reading;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Upkeep;
+
+/// <summary>
+/// Keeps the tiered logs of a node (KIP-405). One loop takes turns, at least each second:
+/// <list type="number">
+/// <item>It finds the replicas of tiered topics, and gives each a <see cref="RemoteLog"/>.</item>
+/// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierUpkeep"/>.</item>
+/// <item>It starts the next copy or deletion of each partition that it leads, a few at a time, beside the loop.</item>
+/// </list>
+/// While copies fail, it tries only one at a time, with growing pauses: each try leaves a record that stays for good. Started and stopped
+/// once; <see cref="Apply"/> and <see cref="Led"/> are for any thread.
+/// </summary>
+public sealed class RemoteLogManager(TieringServices services, PartitionTable partitions, LiveConfig config, NodeRuntime runtime)
+{
+    public const string LoopName = "tiered storage";
+
+    private const int TurnMs = 1_000;
+    private const int PauseMsMin = 500;
+    private const int PauseMsMax = 30_000;
+
+    /// <summary>After so many intervals, ten minutes by default, the puts of a former leader have ended.</summary>
+    private const int AbandonedAfterIntervals = 20;
+
+    private readonly OffsetMonitor _wakes = new(services.Time);
+    private readonly SegmentTransfers _transfers = new(services);
+    private readonly DeletedTopics _deleted = new(services);
+    private readonly Random _random = runtime.OwnRandom();
+    private volatile MetadataImage _image = MetadataImage.Empty;
+    private volatile List<TierUpkeep> _logs = [];
+    private (MetadataImage? Image, IReadOnlyList<Partition>? Partitions) _seen;
+
+    private volatile CopyFailures _failures = new(0, 0);
+
+    private long MonotonicMs => services.Time.MonotonicMs();
+
+    private long IntervalMs => config.Current.RemoteLogManagerTaskIntervalMs;
+
+    private long AbandonedBeforeMs => runtime.WallClockMs - (AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
+
+    /// <summary>The tiered partitions that this node leads.</summary>
+    public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);
+
+    /// <summary>Takes an image that the partitions have applied.</summary>
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        foreach (var gone in touched.Where(id => image.FindTopic(id) is null).Select(_image.FindTopic).OfType<TopicImage>())
+        {
+            if (MayHaveSegments(_image, gone.Name))
+                _deleted.Note(gone, _image.FindTopic(TieredTopics.MetadataTopic));
+        }
+
+        _image = image;
+        if (touched.Count > 0)
+            Wake();
+    }
+
+    /// <summary>A topic whose tiering was turned off has segments until its leaders have deleted them.</summary>
+    private bool MayHaveSegments(MetadataImage image, string topic)
+    {
+        var overrides = image.ConfigsOf(ConfigResource.Topic(topic));
+        return TopicConfigs.IsTiered(overrides) || new TopicConfigs(config.Current, overrides).RemoteLogDeleteOnDisable;
+    }
+
+    /// <summary>Runs until <see cref="Stop"/>, and then until no transfer uses a log.</summary>
+    public async Task RunAsync()
+    {
+        var sweptMs = MonotonicMs;
+        while (!_wakes.IsClosed)
+        {
+            var wakes = _wakes.Current;
+            FindLogs();
+            var looks = _logs.Where(IsDue).Select(LookAsync).ToList();
+            foreach (var look in looks)
+                await look;
+            StartTransfers();
+            if (_deleted.HasNotes || MonotonicMs - sweptMs >= IntervalMs)
+            {
+                sweptMs = MonotonicMs;
+                _deleted.StartSweep(_image.FindTopic(TieredTopics.MetadataTopic), AbandonedBeforeMs, runtime.Failures);
+            }
+
+            await _wakes.WaitForAsync(
+                wakes + 1,
+                TimeSpan.FromMilliseconds(
+                    _logs.Count == 0 && !_deleted.HasNotes ? Math.Min(IntervalMs, PauseMsMax) : Math.Min(IntervalMs, TurnMs)
+                )
+            );
+        }
+
+        foreach (var transfer in _logs.Select(log => log.Transfer).Append(_deleted.Sweep))
+            await transfer;
+    }
+
+    public void Stop() => _wakes.Close();
+
+    private void Wake() => _wakes.Advance(_wakes.Current + 1);
+
+    private void FindLogs()
+    {
+        var (image, all) = (_image, partitions.All);
+        if (ReferenceEquals(_seen.Image?.Configs, image.Configs) && ReferenceEquals(_seen.Partitions, all))
+            return;
+        _seen = (image, all);
+        var known = _logs.ToDictionary(log => log.Remote.Replica);
+        var byTopic = all.GroupBy(replica => replica.TopicPartition.Topic, StringComparer.Ordinal);
+        _logs =
+        [
+            .. byTopic
+                .Where(topic => MayHaveSegments(image, topic.Key))
+                .SelectMany(topic => topic, (_, replica) => known.GetValueOrDefault(replica) ?? Attach(replica)),
+        ];
+    }
+
+    private TierUpkeep Attach(Partition replica)
+    {
+        var remote = new RemoteLog(replica, services);
+        replica.Log.Tier.Remote = remote;
+        return new(remote);
+    }
+
+    private bool IsDue(TierUpkeep log)
+    {
+        var replica = log.Remote.Replica;
+        if (replica.IsClosed || replica.IsOffline || replica.Log.IsFailed)
+            return false;
+        var isUnknown = replica.Log.Config.IsTiered && replica.Log.Tier.CopiedEndOffset < 0;
+        return MonotonicMs >= log.DueMs
+            || log.HasTransferred
+            || log.Epoch != replica.Leadership.Epoch
+            || isUnknown
+            || (log.AwaitsCopy && !replica.IsLeader);
+    }
+
+    private bool IsShortOfSpace(Partition replica) => !replica.IsClosed && partitions.Directories.Of(replica.Log).IsShortOfSpace;
+
+    private async Task LookAsync(TierUpkeep log)
+    {
+        var replica = log.Remote.Replica;
+        var epoch = replica.Leadership.Epoch;
+        var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
+        var isIdle = log.Transfer.IsCompleted || log.HasTransferred;
+        log.DueMs = LogUpkeep.After(MonotonicMs, IntervalMs);
+        try
+        {
+            await log.Remote.RefreshAsync();
+            log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica));
+            if (isIdle)
+                log.HasTransferred = false;
+            if (wasUnknown || !replica.IsLeader || !log.AwaitsCopy)
+                log.Remote.Report(BucketOperation.Copy, problem: null);
+            if (log.Deletable.Count == 0)
+                log.Remote.Report(BucketOperation.Delete, problem: null);
+        }
+        catch (IOException e)
+        {
+            // The leaders of that topic are missing for a moment in each fail-over and start.
+            if (log.AwaitsCopy && !_wakes.IsClosed)
+                log.Remote.Report(BucketOperation.Copy, e.Message);
+            log.DueMs = MonotonicMs + Math.Min(IntervalMs, TurnMs);
+        }
+        catch (Exception e)
+        {
+            if (!replica.IsClosed)
+                runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
+        }
+    }
+
+    private void StartTransfers()
+    {
+        var (failureCount, copyAtMs) = _failures;
+        var room =
+            (failureCount > 0 ? 1 : config.Current.RemoteLogManagerCopierThreadPoolSize) - _logs.Count(log => !log.Transfer.IsCompleted);
+        var idle = _logs.Where(log =>
+            log is { Transfer.IsCompleted: true, HasTransferred: false }
+            && log.Remote.Replica.CanAppend
+            && log.Epoch == log.Remote.Replica.Leadership.Epoch
+        );
+        foreach (var log in idle.OrderBy(log => log.TransferredMs))
+        {
+            var monotonicMs = MonotonicMs;
+            var mayCopy = monotonicMs >= Math.Max(copyAtMs, log.RetryAt.CopyMs);
+            if (room <= 0 || _wakes.IsClosed)
+                break;
+            if (mayCopy && log.AwaitsCopy && HasCopyDue(log.Remote.Replica))
+                log.Transfer = RunAsync(log, BucketOperation.Copy, () => CopyAsync(log));
+            else if (log.Deletable.Count > 0 && monotonicMs >= log.RetryAt.DeleteMs)
+                log.Transfer = RunAsync(log, BucketOperation.Delete, () => DeleteAsync(log));
+            else
+                continue;
+            log.TransferredMs = monotonicMs;
+            room--;
+        }
+    }
+
+    private bool HasCopyDue(Partition replica) =>
+        replica.Log.Tier.HasCopyDue(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
+
+    private async Task CopyAsync(TierUpkeep log)
+    {
+        var (replica, epoch, id) = (log.Remote.Replica, log.Epoch, Uuid.Random(_random));
+        using var copy = replica.Log.Tier.BeginCopy(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
+        if (copy is null)
+            return;
+        try
+        {
+            await _transfers.CopyAsync(log.Remote.Name, copy, id, () => replica.CanAppend && replica.Leadership.Epoch == epoch);
+            _failures = new(0, 0);
+        }
+        catch (IOException) when (copy.DamagedOffset is { } offset)
+        {
+            replica.Faults.ReportDamage(offset);
+            log.RetryAt = log.RetryAt with { CopyMs = MonotonicMs + PauseMsMax };
+            throw;
+        }
+        catch (IOException) when (replica.CanAppend && replica.Leadership.Epoch == epoch)
+        {
+            var count = _failures.Count;
+            _failures = new(count + 1, MonotonicMs + Math.Min(PauseMsMin << Math.Min(count, 10), Math.Min(IntervalMs, PauseMsMax)));
+            throw;
+        }
+    }
+
+    /// <summary>Goes on until a segment waits for its copy, which matters more.</summary>
+    private async Task DeleteAsync(TierUpkeep log)
+    {
+        var (replica, epoch, deletable, wasTiered) = (log.Remote.Replica, log.Epoch, log.Deletable, log.Remote.Replica.Log.Config.IsTiered);
+        foreach (var segment in deletable)
+        {
+            if (!replica.CanAppend || replica.Leadership.Epoch != epoch || replica.Log.Config.IsTiered != wasTiered)
+                return;
+            await _transfers.DeleteAsync(segment);
+            if (log.AwaitsCopy && HasCopyDue(replica))
+                return;
+        }
+    }
+
+    /// <summary>Afterwards the log is due, because the next transfer depends on the result of this one.</summary>
+    private async Task RunAsync(TierUpkeep log, BucketOperation operation, Func<Task> transfer)
+    {
+        var replica = log.Remote.Replica;
+        var pauseMs = Math.Min(IntervalMs, PauseMsMax);
+        try
+        {
+            await transfer();
+            pauseMs = 0;
+            log.Remote.Report(operation, problem: null);
+        }
+        catch (IOException e)
+        {
+            var what = operation == BucketOperation.Copy ? "a segment cannot be copied" : "a segment cannot be deleted";
+            if (replica.IsLeader && !_wakes.IsClosed)
+                log.Remote.Report(operation, $"{what}: {e.Message}");
+            pauseMs = operation == BucketOperation.Copy ? PauseMsMin : pauseMs;
+        }
+        catch (Exception e)
+        {
+            if (!replica.IsClosed)
+                runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
+        }
+
+        var (copyMs, deleteMs) = log.RetryAt;
+        log.RetryAt =
+            operation == BucketOperation.Copy ? (Math.Max(copyMs, MonotonicMs + pauseMs), deleteMs) : (copyMs, MonotonicMs + pauseMs);
+        log.HasTransferred = true;
+        Wake();
+    }
+
+    /// <summary>The number of copies that have failed since the last success, and when the next one may begin.</summary>
+    private sealed record CopyFailures(int Count, long RetryAtMs);
+}

@@ -1,0 +1,121 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Node.Logging;
+using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
+using LogCluster.Tiering.Objects;
+using LogCluster.Tiering.Reading;
+using LogCluster.Tiering.Segments;
+
+namespace LogCluster.Tiering.Upkeep;
+
+/// <summary>
+/// The two changes of the bucket. Each lies between two records of <c>__remote_log_metadata</c>, so that topic knows every object that may
+/// exist, and a change that was interrupted can be completed by anybody. Both throw <see cref="IOException"/>. Thread-safe.
+/// </summary>
+internal sealed class SegmentTransfers(TieringServices services)
+{
+    private long WallClockMs => services.Time.WallClockMs();
+
+    /// <param name="id">A new one for each try.</param>
+    /// <param name="isLeading">A former leader stops its copy. That only saves work: the epochs decide whose records a segment has.</param>
+    public async Task CopyAsync(RemotePartition partition, SegmentCopy copy, Uuid id, Func<bool> isLeading)
+    {
+        var startedAt = services.Time.GetTimestamp();
+        var segment = Describe(partition, copy, id);
+        await WriteAsync(segment, RemoteRecords.OfStart(segment, services.Self));
+        await services.Bucket.PutAsync(segment, SegmentKeys.Log, copy.SizeBytes, next =>
+        {
+            if (!isLeading())
+                throw new IOException("this broker no longer leads the partition");
+            copy.Fill(next.Span);
+        });
+        var (offsets, times, transactions) = copy.CompleteIndexes();
+        byte[][] indexes =
+        [
+            offsets,
+            times,
+            copy.Producers,
+            Encoding.UTF8.GetBytes(LeaderEpochCheckpoint.Format(copy.History)),
+            transactions,
+        ];
+        byte[] joined = [.. offsets, .. times, .. indexes[2], .. indexes[3], .. transactions];
+        var manifest = SegmentManifest.Write(segment, services.Self, indexes, services.Bucket.Settings.PlugInChunkSize);
+        await services.Bucket.PutAsync(segment, SegmentKeys.Indexes, joined);
+        await services.Bucket.PutAsync(segment, SegmentKeys.Manifest, manifest);
+        var finished = segment with
+        {
+            State = SegmentState.CopyFinished,
+            EventMs = WallClockMs,
+            Checksum = Crc32C.Append(Crc32C.Compute(manifest), joined),
+            IsGapless = copy.IsGapless,
+        };
+        var known = await WriteAsync(segment, RemoteRecords.OfUpdate(finished, services.Self));
+
+        // A sweep has taken this try for one that was given up. It may have ended before these objects arrived.
+        if (known?.State != SegmentState.CopyFinished)
+            await services.Bucket.DeleteAsync(segment);
+        else
+            services.Logger.LogSegmentCopied(
+                copy.BaseOffset,
+                copy.EndOffset - 1,
+                partition,
+                new Duration(services.Time.GetElapsedTime(startedAt))
+            );
+    }
+
+    private RemoteSegment Describe(RemotePartition partition, SegmentCopy copy, Uuid id)
+    {
+        var earlierCount = Math.Max(0, copy.History.Count(entry => entry.StartOffset <= copy.BaseOffset) - 1);
+        var epochs = copy
+            .History.Skip(earlierCount)
+            .Select(entry => entry with { StartOffset = Math.Max(entry.StartOffset, copy.BaseOffset) });
+        return copy.History.Count == 0
+            ? throw new IOException($"the segment at offset {copy.BaseOffset} has no leader epoch")
+            : new(partition, id, copy.BaseOffset, copy.EndOffset, copy.MaxTimestampMs, copy.SizeBytes, [.. epochs])
+            {
+                EventMs = WallClockMs,
+                MayHaveAborts = copy.Aborted.Count > 0,
+                CustomMetadata = services.Bucket.Keys.NewCustomMetadata(),
+            };
+    }
+
+    /// <summary>
+    /// Deletes a segment in any state. If the caller knows it as unfinished and it has finished since, it stays: other replicas may have
+    /// deleted their copies already.
+    /// </summary>
+    public async Task DeleteAsync(RemoteSegment segment)
+    {
+        if (segment.State != SegmentState.DeleteStarted)
+        {
+            var started = segment with { State = SegmentState.DeleteStarted, EventMs = WallClockMs };
+            var known = await WriteAsync(
+                segment,
+                RemoteRecords.OfUpdate(started, services.Self, isSweep: segment.State == SegmentState.CopyStarted)
+            );
+            if (known?.State != SegmentState.DeleteStarted)
+                return;
+        }
+
+        await services.Bucket.DeleteAsync(segment);
+        await WriteAsync(
+            segment,
+            RemoteRecords.OfUpdate(segment with { State = SegmentState.DeleteFinished, EventMs = WallClockMs }, services.Self)
+        );
+    }
+
+    /// <summary>Records that the topic of a partition is gone, so that its segments are deleted whatever happens to this node.</summary>
+    public async Task MarkDeletedAsync(RemotePartition partition)
+    {
+        if (!(await services.Catalog.RefreshAsync(partition.Id)).IsTopicDeleted)
+            await services.Catalog.WriteAsync(
+                partition.Id,
+                RemoteRecords.OfTopicDeletion(partition, services.Self, WallClockMs),
+                WallClockMs
+            );
+    }
+
+    /// <summary>Returns the segment as the topic has it after the record; null if it has none.</summary>
+    private async Task<RemoteSegment?> WriteAsync(RemoteSegment segment, byte[] record) =>
+        (await services.Catalog.WriteAsync(segment.Partition.Id, record, WallClockMs)).ById.GetValueOrDefault(segment.Id);
+}
