@@ -49,6 +49,9 @@ public interface IShipmentSource
     /// <summary>Replaces the stored shipment. With null its records stay for the next plan.</summary>
     void Store(Shipment? shipment);
 
+    /// <summary>Makes one attempt, outside a step. A source that has planned a batch without its content reads that here.</summary>
+    Task<ErrorCode> SendAsync(OutgoingBatch batch, Func<OutgoingBatch, Task<ErrorCode>> send) => send(batch);
+
     void OnError(OutgoingBatch batch, ErrorCode error);
 
     /// <summary>Removes the stored shipment, and its records that have arrived.</summary>

@@ -74,7 +74,9 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     {
         var attempt = new SendAttempt(_owner, () => source.IsClosed, _isRetry);
         _isRetry = true;
-        var results = await shipment.Batches.Select(batch => producer.SendAsync(shipment.TopicId, batch, attempt)).InOrderAsync();
+        var results = await shipment
+            .Batches.Select(batch => source.SendAsync(batch, whole => producer.SendAsync(shipment.TopicId, whole, attempt)))
+            .InOrderAsync();
         if (results.Exists(IsOutOfSequence))
             _sequences = null;
         return results;

@@ -18,6 +18,10 @@ namespace LogCluster.QueueService.Forwarding;
 /// Each write of the state lists its first letters one by one. While its target is stuck, further ones go into a tail of runs, which costs
 /// little however long it grows.
 /// </para>
+/// <para>
+/// It keeps a batch in memory only if that is small for the budget of queues. Any other is planned <i>unread</i>: each attempt waits for
+/// memory, reads it, and keeps nothing. So a letter for many queues is copied for a few at a time, and a stuck target holds no memory.
+/// </para>
 /// <para>Invariant: the tail is empty while the list is.</para>
 /// </summary>
 internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLetterRouter router, ForwardServices services)
@@ -29,6 +33,13 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Longer than most fail-overs, which need no operator.</summary>
     private const int ReportAfterMs = 15_000;
 
+    /// <summary>Each attempt reads an unread batch again, which must not happen ten times a second.</summary>
+    private const int RereadPauseMs = 900;
+
+    private const string MemoryIsShort = "gets nothing while memory is short";
+
+    private static readonly OutgoingRecord Unread = new(Key: null, Value: null, Headers: []);
+
     private static int LetterBatchBytes => Knob.Of(256 << 10);
 
     /// <summary>Other queues wait while a batch is built.</summary>
@@ -38,6 +49,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private Shipper? _shipper;
     private bool _isRunning;
     private long _chargedBytes;
+
+    /// <summary>Null unless the current batch is unread.</summary>
+    private UnreadBatch? _unread;
     private ErrorCode _refusal;
     private long _progressMs = services.Node.MonotonicMs;
 
@@ -70,6 +84,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         _refusal != ErrorCode.None ? $"refuses records with {_refusal}"
         : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason ?? "does not respond, or has too few replicas in sync"
         : null;
+
+    private long RoomBytes => Math.Min(LetterBatchBytes, router.BatchMemory.Budget.FreeBytes / 16);
 
     private AmqpContext Node => services.Node;
 
@@ -157,9 +173,12 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             RemoveFirst(state.SentCount);
         if (state.SentCount == 0 || !Node.Rules.RepeatsDeadLettersIdempotently || Target is not { } target)
             return null;
-        var messages = router.Compose(state.Offsets[..state.SentCount]).Select(one => one.Message).OfType<AmqpMessage>().ToList();
-        // If the log has lost one, the target would not recognise the rest.
-        return messages.Count == state.SentCount ? ShipmentOf(messages, target, state.TopicId) : null;
+        if (!Fit(state.SentCount))
+            return ShipmentOf(LeaveUnread(state.SentCount, target), target, state.TopicId);
+        if (ReadFirst(state.SentCount) is not { } messages)
+            return null;
+        Charge(2 * SizeOf(messages));
+        return ShipmentOf(RecordsOf(messages, target), target, state.TopicId);
     }
 
     public Shipment? Plan(int recordsMax)
@@ -169,10 +188,16 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         WaitReason =
             target is null ? null
             : topic is null ? "is not known to this node yet"
-            : Node.Budgets.Queues.FreeBytes <= 0 && router.BatchMemory.Bytes > 0 ? "gets nothing while memory is short"
+            : router.BatchMemory is { Budget.FreeBytes: <= 0, Bytes: > 0 } ? MemoryIsShort
             : null;
-        return WaitReason is null && NextBatch(target, recordsMax) is [_, ..] messages ? ShipmentOf(messages, target!, topic!.Id) : null;
+        if (WaitReason is not null)
+            return null;
+        var messages = NextBatch(target, recordsMax);
+        return IsEmpty ? null : ShipmentOf(messages is [] ? LeaveUnread(1, target!) : RecordsOf(messages, target!), target!, topic!.Id);
     }
+
+    public Task<ErrorCode> SendAsync(OutgoingBatch batch, Func<OutgoingBatch, Task<ErrorCode>> send) =>
+        _unread is { } unread ? SendUnreadAsync(unread, records => send(batch with { Records = records })) : send(batch);
 
     public void Store(Shipment? shipment)
     {
@@ -182,9 +207,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         state.ProducerId = batch?.ProducerId ?? 0;
         state.Sequence = batch?.Sequence ?? 0;
         Invariant.Check(state.SentCount <= state.Offsets.Count);
-        var bytes = 2L * (batch?.Records.Sum(record => record.SizeBytesMax) ?? 0);
-        router.BatchMemory.Set(router.BatchMemory.Bytes + bytes - _chargedBytes);
-        _chargedBytes = bytes;
+        _unread = shipment is null ? null : _unread;
+        Charge(2L * (batch?.Records.Sum(record => record.SizeBytesMax) ?? 0));
     }
 
     public void OnError(OutgoingBatch batch, ErrorCode error)
@@ -207,43 +231,107 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private async Task WriteAllAsync(AmqpQueue target)
     {
         List<AmqpMessage> batch = [];
-        while (await RunAndReplicateAsync(Step) && batch.Count > 0)
-        {
-            var written = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            for (var i = 0; i < batch.Count; i++)
-                services.Writers.Forward(batch[i], [target], onDone: i == batch.Count - 1 ? written.SetResult : () => { });
-            await written.Task;
-        }
+        var count = 0;
+        while (await RunAndReplicateAsync(Step) && count > 0)
+            await (_unread is { } unread ? WithinBudgetAsync(unread, static messages => messages, WriteAsync) : WriteAsync(batch));
 
         void Step()
         {
-            RemoveFirst(batch.Count);
+            RemoveFirst(count);
             batch = NextBatch(Target, int.MaxValue);
+            count = batch is [] && !IsEmpty ? LeaveUnread(1, target).Count : batch.Count;
+            Charge(SizeOf(batch));
+        }
+
+        Task<ErrorCode> WriteAsync(List<AmqpMessage> messages)
+        {
+            var written = new TaskCompletionSource<ErrorCode>(TaskCreationOptions.RunContinuationsAsynchronously);
+            foreach (var message in messages[..^1])
+                services.Writers.Forward(message, [target], onDone: () => { });
+            services.Writers.Forward(messages[^1], [target], onDone: () => written.SetResult(ErrorCode.None));
+            return written.Task;
         }
     }
 
-    /// <summary>The first letters; none only if the outbox is then empty. It drops those that cannot go anywhere.</summary>
+    private async Task<ErrorCode> SendUnreadAsync(UnreadBatch unread, Func<List<OutgoingRecord>, Task<ErrorCode>> send)
+    {
+        var error = await WithinBudgetAsync(unread, messages => RecordsOf(messages, unread.Target), send);
+        if (error.IsRetriable() && !IsClosed)
+            await Node.PauseAsync(RereadPauseMs);
+        return error;
+    }
+
+    /// <summary>Waits for memory, reads and prepares the batch in a step, and sends it.</summary>
+    /// <returns>INVALID_RECORD if the log has lost a letter, so that the batch is planned again.</returns>
+    private async Task<ErrorCode> WithinBudgetAsync<T>(UnreadBatch unread, Func<List<AmqpMessage>, T> prepare, Func<T, Task<ErrorCode>> send)
+        where T : class
+    {
+        var (budget, bytes) = (Node.Budgets.AmqpBatches.ShareOf(router.User), 2 * unread.SizeBytes);
+        WaitReason = MemoryIsShort;
+        await budget.AcquireAsync(bytes);
+        WaitReason = null;
+        T? batch = null;
+        try
+        {
+            if (!await router.Steps.RunAndReplicateAsync(() => batch = ReadFirst(unread.Count) is { } messages ? prepare(messages) : null))
+                return ErrorCode.RequestTimedOut;
+            return batch is null ? ErrorCode.InvalidRecord : await send(batch);
+        }
+        finally
+        {
+            budget.Release(bytes);
+        }
+    }
+
+    /// <summary>
+    /// The first letters. None if the outbox is then empty, or its first letter must stay unread. It drops those that cannot go anywhere.
+    /// </summary>
     private List<AmqpMessage> NextBatch(AmqpQueue? target, int countMax)
     {
         while (target is null && !IsEmpty)
             RemoveFirst(state.Offsets.Count);
         List<AmqpMessage> batch = [];
-        var room = Math.Min(LetterBatchBytes, Node.Budgets.Queues.FreeBytes / 16);
-        while (batch.Count == 0 && !IsEmpty)
+        while (batch.Count == 0 && !IsEmpty && Fit(1))
         {
+            var room = RoomBytes;
             foreach (var (_, message) in router.Compose([.. state.Offsets]))
             {
                 room -= message?.Bytes.Length ?? 0;
-                if (batch.Count > 0 && (room < 0 || message is null || batch.Count == Math.Min(countMax, LettersPerBatch)))
+                if (message is not { } found || (batch.Count > 0 && (room < 0 || batch.Count == Math.Min(countMax, LettersPerBatch))))
                     break;
-                if (message is { } found)
-                    batch.Add(found);
-                else
-                    RemoveFirst(1);
+                batch.Add(found);
             }
+
+            if (batch.Count == 0)
+                RemoveFirst(1);
         }
 
         return batch;
+    }
+
+    /// <summary>Whether so many of the first letters may stay in memory until they have arrived.</summary>
+    private bool Fit(int count) => router.SizeOf(state.Offsets[..count]) <= Math.Max(RoomBytes, DeadLetterRouter.KeptLetterBytesMax);
+
+    /// <summary>Returns records that stand in for the first letters.</summary>
+    private List<OutgoingRecord> LeaveUnread(int count, AmqpQueue target)
+    {
+        _unread = new(target, count, router.SizeOf(state.Offsets[..count]));
+        return [.. Enumerable.Repeat(Unread, count)];
+    }
+
+    /// <summary>Null if the log has lost one, because the target would not recognise the rest.</summary>
+    private List<AmqpMessage>? ReadFirst(int count)
+    {
+        var messages = router.Compose(state.Offsets[..count]).Select(one => one.Message).OfType<AmqpMessage>().ToList();
+        return messages.Count == count ? messages : null;
+    }
+
+    private static long SizeOf(List<AmqpMessage> messages) => messages.Sum(message => (long)message.Bytes.Length);
+
+    private void Charge(long bytes)
+    {
+        router.BatchMemory.Set(router.BatchMemory.Bytes + bytes - _chargedBytes);
+        _chargedBytes = bytes;
     }
 
     private void RemoveFirst(int count)
@@ -270,21 +358,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         Invariant.Check(!IsEmpty || _tail.Count == 0);
     }
 
-    private Shipment ShipmentOf(List<AmqpMessage> messages, AmqpQueue target, Uuid topicId) =>
-        new(
-            topicId,
-            [
-                new(
-                    state.Partition,
-                    [
-                        .. messages.Zip(state.Offsets, (message, offset) =>
-                            MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset))
-                        ),
-                    ],
-                    state.ProducerId,
-                    state.Sequence
-                ),
-            ],
-            target.Record.MetadataOffset
-        );
+    private List<OutgoingRecord> RecordsOf(List<AmqpMessage> messages, AmqpQueue target) =>
+        [.. messages.Zip(state.Offsets, (message, offset) => MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset)))];
+
+    private Shipment ShipmentOf(List<OutgoingRecord> records, AmqpQueue target, Uuid topicId) =>
+        new(topicId, [new(state.Partition, records, state.ProducerId, state.Sequence)], target.Record.MetadataOffset);
+
+    private sealed record UnreadBatch(AmqpQueue Target, int Count, long SizeBytes);
 }

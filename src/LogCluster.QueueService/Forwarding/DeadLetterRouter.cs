@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
 using LogCluster.Messaging.Shipping;
 using LogCluster.Metadata.Controllers;
@@ -43,7 +44,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private const int IdleOutboxesMax = 256;
 
     /// <summary>It costs more to compose a small letter again than to keep it.</summary>
-    private const int KeptLetterBytesMax = 2 << 10;
+    public const int KeptLetterBytesMax = 2 << 10;
 
     private const int LetterBytes = 100;
 
@@ -74,6 +75,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     public bool IsClosed => Steps.IsClosed || store.IsClosed;
 
     public bool IsEmpty => _letters.Count == 0;
+
+    /// <summary>The user in whose share of each budget its letters count; null without an authorizer.</summary>
+    public Principal? User { get; } = Caller.TryParse(queue.Record.Owner)?.Principal;
 
     /// <summary>The memory of the batches that are on their way.</summary>
     public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues);
@@ -167,7 +171,19 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         var route = Route;
         foreach (var (offset, message) in store.Read([.. offsets.Skip(keptCount)]))
-            yield return (offset, message is { } found ? route.Compose(found, _letters[offset].Reason) : message);
+        {
+            var letter = message is { } found ? route.Compose(found, _letters[offset].Reason) : message;
+            _letters[offset].SizeBytes = letter?.Bytes.Length ?? 0;
+            yield return (offset, letter);
+        }
+    }
+
+    /// <summary>The bytes of these letters together. It reads only those that it has never read, and a lost one has none.</summary>
+    public long SizeOf(List<long> offsets)
+    {
+        if (offsets.FindAll(offset => _letters[offset].SizeBytes is null) is [_, ..] unread)
+            _ = Compose(unread).Count();
+        return offsets.Sum(offset => (long)_letters[offset].SizeBytes!.Value);
     }
 
     /// <summary>The headers by which Kafka's tools know a dead letter (KIP-1191). Trace and redrive follow them.</summary>
@@ -385,6 +401,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         public List<DeadLetterOutbox>? Tails { get; set; }
 
         public AmqpMessage? Kept { get; set; }
+
+        /// <summary>Null until this leader has read it.</summary>
+        public int? SizeBytes { get; set; }
     }
 
     private sealed record Waiter(Action Action, long EndMs)

@@ -22,7 +22,7 @@ public sealed class AmqpMemoryTests
             await other.FillAsync(await other.DeclareAsync("scans"), Large, Large, Large);
             await other.FillAsync(await other.DeclareAsync("jobs"), "small");
             var budget = broker.Node.Budgets!.AmqpDeliveries;
-            budget.Charge(budget.LimitBytes);
+            budget.Charge(budget.LimitBytes + budget.OverdraftBytes);
             var first = await broker.OpenAmqpAsync();
             AmqpChannel[] workers = [first, await first.Client.OpenAsync()];
             foreach (var worker in workers)
@@ -32,7 +32,7 @@ public sealed class AmqpMemoryTests
             Assert.Equal(3, await other.CountAsync("scans"));
             await other.ConsumeAsync("jobs");
             Assert.Equal("small", (await other.NextAsync())["body"]);
-            budget.Release(budget.LimitBytes);
+            budget.Release(budget.LimitBytes + budget.OverdraftBytes);
             foreach (var delivery in new[] { await workers[0].NextAsync(), await workers[1].NextAsync(), (await getting)! })
                 Assert.Equal((Large.Length, false), (delivery.Content!.Body.Length, delivery.Has("redelivered")));
             await broker.Delay(Moment);
@@ -48,13 +48,13 @@ public sealed class AmqpMemoryTests
         {
             await worker.FillAsync(await worker.DeclareAsync("scans"), Large);
             var budget = broker.Node.Budgets!.AmqpDeliveries;
-            budget.Charge(budget.LimitBytes);
+            budget.Charge(budget.LimitBytes + budget.OverdraftBytes);
             await worker.ConsumeAsync("scans");
             await broker.Delay(Moment);
             Assert.True(budget.IsExhausted);
             worker.Client.Dispose();
             await broker.Delay(Moment);
-            Assert.Equal((budget.LimitBytes, false), (budget.UsedBytes, budget.IsExhausted));
+            Assert.Equal((budget.LimitBytes + budget.OverdraftBytes, false), (budget.UsedBytes, budget.IsExhausted));
         });
     }
 
@@ -78,6 +78,58 @@ public sealed class AmqpMemoryTests
             Assert.True(await confirm);
             Assert.Equal(0, budget.UsedBytes + budget.Spare!.UsedBytes);
         });
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Large_dead_letters_wait_for_memory_unread(bool areTemporary)
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            string[] targets = ["a", "b", "c"];
+            await channel.DeclareExchangeAsync("dead", "fanout");
+            foreach (var target in targets)
+                await channel.BindAsync(await channel.DeclareAsync(target, exclusive: areTemporary), "dead");
+            await channel.FillAsync(await channel.DeclareAsync("scans", new() { ["x-dead-letter-exchange"] = "dead" }), Large);
+            var budget = broker.Node.Budgets!.AmqpBatches;
+            budget.Charge(budget.LimitBytes);
+            channel.Reject((await channel.GetAsync("scans"))!, requeue: false);
+            await broker.Delay(Moment);
+            Assert.Equal(0, await channel.CountAsync("a"));
+            Assert.InRange(broker.Node.Budgets.Queues.UsedBytes, 0, Large.Length);
+            budget.Release(budget.LimitBytes);
+            await broker.Delay(Moment);
+            foreach (var target in targets)
+                Assert.Equal(Large.Length, (await channel.GetAsync(target))!.Content!.Body.Length);
+            Assert.Equal(0, budget.UsedBytes);
+        });
+    }
+
+    [Fact]
+    public void A_node_starts_with_large_dead_letters_on_their_way_and_sends_each_once()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("dead");
+            broker.Machine.Disk.Faults.Full = path => path.Contains("/dead-queue-0/", StringComparison.Ordinal);
+            foreach (var queue in (string[])["a", "b", "c"])
+                await channel.FillAsync(await channel.DeclareAsync(queue, AmqpDeadLetterTests.Into("dead", ("x-message-ttl", 1))), Large);
+            await broker.Delay(Moment);
+        });
+        broker.Kill(powerLoss: false);
+        broker.Start();
+        broker.RunAmqp(async channel =>
+        {
+            await broker.Delay(5 * Moment);
+            Assert.InRange(broker.Node.Budgets!.Queues.UsedBytes, 0, Large.Length);
+            broker.Machine.Disk.Faults.Full = null;
+            await broker.Delay(10 * Moment);
+            Assert.Equal(3, await channel.CountAsync("dead"));
+        });
+        broker.Failures.Clear();
     }
 
     [Fact]
