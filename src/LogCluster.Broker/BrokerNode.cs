@@ -418,8 +418,8 @@ public sealed class BrokerNode(
     {
         // Not Task.WhenAny: its continuation would run on another thread, which the simulator does not control.
         var ended = new TaskCompletionSource();
-        AwaitEnd(start, ended);
-        AwaitEnd(_failed.Task, ended);
+        _ = AwaitEndAsync(start, ended);
+        _ = AwaitEndAsync(_failed.Task, ended);
         await ended.Task;
         if (start.IsCompleted)
         {
@@ -433,7 +433,7 @@ public sealed class BrokerNode(
             : new InvalidDataException($"This node cannot use its metadata log in {DataDirectory}: {reason.Message}", reason);
     }
 
-    private static async void AwaitEnd(Task part, TaskCompletionSource ended)
+    private static async Task AwaitEndAsync(Task part, TaskCompletionSource ended)
     {
         try
         {

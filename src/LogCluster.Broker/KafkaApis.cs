@@ -58,7 +58,7 @@ internal sealed class KafkaApis(
             .. OfEveryNode(controller, isController: true),
             .. QuorumApis.Of(quorum.Endpoint),
             .. ControllerApis.ForNodes(controller),
-            new BrokerHeartbeatHandler(controller),
+            new BrokerHeartbeatHandler(controller, runtime.Failures),
             new EnvelopeHandler(local),
         ];
     }

@@ -84,7 +84,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         Volatile.Write(ref _closedByPeerAt, Never);
         if (!_isDisposed)
         {
-            ReportWhenBroken(client);
+            _ = ReportWhenBrokenAsync(client);
             return client;
         }
 
@@ -108,7 +108,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         }
     }
 
-    private async void ReportWhenBroken(BrokerClient client)
+    private async Task ReportWhenBrokenAsync(BrokerClient client)
     {
         await client.Closed;
         if (client.WasClosedByPeer)

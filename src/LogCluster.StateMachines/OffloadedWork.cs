@@ -4,7 +4,7 @@ namespace LogCluster.StateMachines;
 internal static class OffloadedWork
 {
     /// <param name="post">Runs a command that writes nothing on the loop.</param>
-    public static async void Start<T>(
+    public static async Task RunAsync<T>(
         Func<T> compute,
         Func<T?, Decision<NoReply>> onComputed,
         HostTimers timers,

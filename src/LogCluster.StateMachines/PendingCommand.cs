@@ -44,7 +44,7 @@ internal sealed class PendingCommand<TMachine, TReply>(Func<TMachine, long, Deci
         var decision = decide(machine, nextOffset);
         _reply = decision.Reply;
         if (decision.Deferred is { } deferred)
-            CompleteWith(deferred.Task);
+            _ = CompleteWithAsync(deferred.Task);
         return decision.WithoutReply;
     }
 
@@ -57,7 +57,7 @@ internal sealed class PendingCommand<TMachine, TReply>(Func<TMachine, long, Deci
             _done.TrySetException(failure);
     }
 
-    private async void CompleteWith(Task<TReply> deferred)
+    private async Task CompleteWithAsync(Task<TReply> deferred)
     {
         try
         {

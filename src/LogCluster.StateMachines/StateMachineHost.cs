@@ -172,7 +172,9 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
 
     void ICommandHost.Offload<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed)
         where T : class =>
-        OffloadedWork.Start(compute, onComputed, _timers, back => _mailbox.TryPost(new OwnCommand<TMachine>(back) { MayWrite = false }));
+        _ = OffloadedWork.RunAsync(compute, onComputed, _timers, back =>
+            _mailbox.TryPost(new OwnCommand<TMachine>(back) { MayWrite = false })
+        );
 
     private async Task RunAsync()
     {

@@ -70,6 +70,15 @@ public sealed class TidinessTests
         Assert.Equal(TopLevel, entries.Except(Repository.Ignored).Order(StringComparer.Ordinal));
     }
 
+    /// <summary>An exception of such a method ends the process, whatever unit it belongs to.</summary>
+    [Fact]
+    public void No_async_method_is_without_a_task() =>
+        Assert.DoesNotContain(Repository.Files, file =>
+            Repository.Relative(file).StartsWith("src/", StringComparison.Ordinal)
+            && Path.GetExtension(file) == ".cs"
+            && File.ReadAllText(file).Contains("async void", StringComparison.Ordinal)
+        );
+
     [Fact]
     public void Every_project_says_what_it_is_for() =>
         Assert.All(Repository.SourceProjects, project =>

@@ -66,18 +66,22 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public void OnTopicsDeleted(DeletedTopics topics)
     {
         foreach (var shard in _shards.All)
-            IgnoreFailure(shard.Host.ExecuteAsync((machine, nextOffset) => machine.DeleteOffsetsOf(topics, nextOffset)));
+            _ = DeleteOffsetsOfAsync(topics, shard);
     }
 
-    private static async void IgnoreFailure(Task command)
+    private async Task DeleteOffsetsOfAsync(DeletedTopics topics, Shard<GroupStateMachine> shard)
     {
         try
         {
-            await command;
+            await shard.Host.ExecuteAsync((machine, nextOffset) => machine.DeleteOffsetsOf(topics, nextOffset));
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException or CommandFailedException)
         {
             // They stay until the retention of offsets deletes them. Their topic id keeps a new topic from using them.
+        }
+        catch (Exception e)
+        {
+            context.OnFailure(shard.Log.TopicPartition.Partition, e);
         }
     }
 

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Cluster;
@@ -11,7 +12,8 @@ namespace LogCluster.KafkaApi.Cluster;
 /// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the
 /// connection that brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
 /// </summary>
-public sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
+public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFailures failures)
+    : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>
 {
     /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
     private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();
@@ -39,10 +41,10 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller) : ApiHan
         if (!_brokers.TryAdd(connection, broker))
             _brokers[connection] = broker;
         else
-            ReportWhenClosed(connection);
+            ReportWhenClosedAsync(connection).OnFailure(failure => failures.Report(FailureDomain.Request, "from a broker", failure));
     }
 
-    private async void ReportWhenClosed(Connection connection)
+    private async Task ReportWhenClosedAsync(Connection connection)
     {
         await connection.Closed;
         // The broker may have opened another connection, because this one did not answer in time.

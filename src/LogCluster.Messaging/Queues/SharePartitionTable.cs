@@ -96,7 +96,18 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
     }
 
     /// <summary>A share partition ends with the first of its loops that ends. A new one follows while there is a state to lead.</summary>
-    private async void Run(SharePartition queue, Func<Task> loop)
+    private void Run(SharePartition queue, Func<Task> loop) =>
+        RunAsync(queue, loop)
+            .OnFailure(failure =>
+            {
+                // The next call for it finds it closed, and loads another.
+                queue.Close();
+                Report(queue.Source.TopicPartition.ToString(), failure);
+            });
+
+    internal void Report(string unit, Exception failure) => services.Runtime.Failures.Report(FailureDomain.Partition, unit, failure);
+
+    private async Task RunAsync(SharePartition queue, Func<Task> loop)
     {
         try
         {
@@ -107,7 +118,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         {
             // The partition deals with its own disk.
             if (e is not IOException && !queue.IsClosed)
-                services.Runtime.Failures.Report(FailureDomain.Partition, queue.Source.TopicPartition.ToString(), e);
+                Report(queue.Source.TopicPartition.ToString(), e);
             await queue.PauseAsync(TimeSpan.FromSeconds(1));
         }
         queue.Close();

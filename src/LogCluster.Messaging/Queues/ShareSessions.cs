@@ -5,6 +5,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 
 namespace LogCluster.Messaging.Queues;
@@ -70,7 +71,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
                 return null;
             var session = _sessions[(groupId, memberId)] = new ShareSession(groupId, memberId, connection);
             if (_watched.Add(connection))
-                Watch(connection);
+                WatchAsync(connection).OnFailure(failure => queues.Report("of a share session", failure));
             return session;
         }
     }
@@ -95,7 +96,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     /// <inheritdoc cref="SharePartition.Excuse"/>
     internal void Excuse(ShareSession session) => queues.Of(session.GroupId).ForEach(queue => queue.Excuse(session.MemberId));
 
-    private async void Watch(Connection connection)
+    private async Task WatchAsync(Connection connection)
     {
         await Task.Yield();
         await connection.Closed;

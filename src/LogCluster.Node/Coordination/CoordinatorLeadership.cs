@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 
@@ -74,10 +75,10 @@ public sealed class CoordinatorLeadership(
         if (former.Except(_led.Keys).ToList() is { Count: > 0 } moved)
             context.OnMoved(PartitionList.Of(moved.ConvertAll(NameOf)));
         if (begun.Count > 0)
-            ReportLoaded(begun);
+            ReportLoadedAsync(begun).OnFailure(failure => context.OnFailure(begun[0], failure));
     }
 
-    private async void ReportLoaded(List<int> begun)
+    private async Task ReportLoadedAsync(List<int> begun)
     {
         var (startedAt, loaded, objects) = (time.GetTimestamp(), new List<string>(), 0);
         foreach (var index in begun)

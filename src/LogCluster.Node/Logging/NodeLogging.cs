@@ -55,9 +55,16 @@ public sealed class NodeLogging
             Func<TState, Exception?, string> formatter
         )
         {
-            // Debug lines are for somebody who wants to see each event.
-            if (IsEnabled(logLevel) && (logLevel < LogLevel.Information || IsNeverLeftOut(eventId) || _repeated.MayLog(eventId)))
-                output.Log(logLevel, eventId, state, exception, formatter);
+            try
+            {
+                // Debug lines are for somebody who wants to see each event.
+                if (IsEnabled(logLevel) && (logLevel < LogLevel.Information || IsNeverLeftOut(eventId) || _repeated.MayLog(eventId)))
+                    output.Log(logLevel, eventId, state, exception, formatter);
+            }
+            catch (Exception e) when (e.GetBaseException() is OutOfMemoryException)
+            {
+                // The line is lost. Its caller may be recovering from the same shortage, and must get to the end of that.
+            }
         }
     }
 }

@@ -104,7 +104,10 @@ public enum FailureDomain
 public static class PartOfNode
 {
     /// <summary>Calls <paramref name="fail"/> if a part of the node ends with an exception.</summary>
-    public static async void OnFailure(this Task part, Action<Exception> fail)
+    /// <remarks>Use it in place of an async method without a task, whose exception would end the process.</remarks>
+    public static void OnFailure(this Task part, Action<Exception> fail) => _ = WatchAsync(part, fail);
+
+    private static async Task WatchAsync(Task part, Action<Exception> fail)
     {
         try
         {

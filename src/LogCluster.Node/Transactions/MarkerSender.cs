@@ -33,7 +33,10 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
     /// Begins to send the markers of a transaction. Never fails. A new coordinator sends the markers again, so it does not matter if this
     /// node ends first.
     /// </summary>
-    public async void Send(PendingMarkers pending, TransactionCoordinator coordinator)
+    public void Send(PendingMarkers pending, TransactionCoordinator coordinator) =>
+        SendOnceAsync(pending, coordinator).OnFailure(failure => failures.Report(FailureDomain.Coordinator, "of transactions", failure));
+
+    private async Task SendOnceAsync(PendingMarkers pending, TransactionCoordinator coordinator)
     {
         var key = (pending.Shard, pending.CoordinatorEpoch, pending.DecisionEndOffset);
         if (!_sending.TryAdd(key, true))
