@@ -52,7 +52,12 @@ internal sealed class NodeServices
         Traffic = new(runtime.Time);
         var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time);
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
-        Produce = new(context, replicas.Transactions.Verifier, new(metadata, Partitions, runtime), replicas.Live);
+        var headroom = new DiskHeadroom(
+            replicas.Partitions,
+            partition => replicas.Exchanges.Led.Find(partition)?.PendingBytes ?? 0,
+            runtime.Logging.Of(LogArea.Storage)
+        );
+        Produce = new(context, replicas.Transactions.Verifier, new(metadata, Partitions, runtime), headroom, replicas.Live);
         Records = context;
         foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
             producer.Open(ProduceOver, new(context));

@@ -89,6 +89,7 @@ public static class EventIds
     public const int RecordsRemoved = 3031;
     public const int FinishedRemovedEarly = 3032;
     public const int QueueCleaningFailed = 3033;
+    public const int HeadroomReached = 3034;
     public const int BucketInUse = 3040;
     public const int BucketUnsupported = 3041;
     public const int SegmentCopied = 3042;

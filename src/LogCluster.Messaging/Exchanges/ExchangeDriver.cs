@@ -32,6 +32,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private long _reportedAt = services.Time.GetTimestamp();
     private long _cleanedAt = services.Time.GetTimestamp();
     private long _workedAt;
+    private long _pendingBytes;
 
     /// <summary>The first needed offset as of a high watermark, which stands still while replicas are missing.</summary>
     private (long HighWatermark, long Offset) _needed;
@@ -46,6 +47,9 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>How long the oldest undelivered message has been due. That grows while the exchange sleeps.</summary>
     public long LateMs =>
         _lastReport.LateMs + (_lastReport.Undelivered > 0 ? (long)services.Time.GetElapsedTime(_reportedAt).TotalMilliseconds : 0);
+
+    /// <summary>An upper estimate of the messages in its store, after the last turn.</summary>
+    public long PendingBytes => Volatile.Read(ref _pendingBytes);
 
     private InstructionReader Instructions =>
         InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
@@ -151,6 +155,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
             Instructions,
             hasSpace: !isFull || services.Directories.Of(partition.Log).Capacity.UsableBytes > 0
         );
+        Volatile.Write(ref _pendingBytes, exchange.Store.LiveBytes + exchange.Store.MemoryBytes);
         if (hasWorked || isFull)
         {
             _workedAt = services.Time.GetTimestamp();

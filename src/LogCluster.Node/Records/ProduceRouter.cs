@@ -57,7 +57,10 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
     private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
     {
         var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes));
-        var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length);
+        var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length)
+        {
+            LeavesHeadroom = batch.LeavesHeadroom,
+        };
         await local.AppendPaidAsync(sender, call);
         await local.AcknowledgeAsync(call, TimeoutMs);
         return produced.Result.Error;
@@ -74,6 +77,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
                 new() { TopicId = batch.Topic.Id, PartitionData = [new() { Index = batch.Partition, Records = new(batch.Bytes) }] },
             ],
             OnBehalfOf = $"{sender?.Caller}",
+            LeavesHeadroom = batch.LeavesHeadroom,
         };
         using var response = await router.SendAsync(leader, request, ProduceVersion);
         return response.Body.Responses[0].PartitionResponses[0].ErrorCode;
@@ -83,4 +87,8 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 /// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
 /// <param name="IsAbandoned">True when the caller has ended. It then leaves its wait for the quota, and is not sent.</param>
 /// <param name="IsRetry">An earlier attempt has paid for it, so a partition that is offline does not use up the quota.</param>
-public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> Bytes, Func<bool> IsAbandoned, bool IsRetry = false);
+public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> Bytes, Func<bool> IsAbandoned, bool IsRetry = false)
+{
+    /// <inheritdoc cref="ProduceCall.LeavesHeadroom"/>
+    public bool LeavesHeadroom { get; init; }
+}

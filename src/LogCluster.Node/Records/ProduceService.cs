@@ -23,7 +23,13 @@ namespace LogCluster.Node.Records;
 /// </list>
 /// It serves the partitions that this node leads. A <see cref="ProduceRouter"/> reaches those of any node.
 /// </summary>
-public sealed class ProduceService(RecordContext node, PartitionVerifier verifier, ProducerLimits limits, LiveConfig config)
+public sealed class ProduceService(
+    RecordContext node,
+    PartitionVerifier verifier,
+    ProducerLimits limits,
+    DiskHeadroom headroom,
+    LiveConfig config
+)
 {
     /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
@@ -152,6 +158,8 @@ public sealed class ProduceService(RecordContext node, PartitionVerifier verifie
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");
         if (call.IsOfClient && limits.Admit(partition, batch.Records.Memory.Span) is { } beyondLimit)
             return ProduceResult.Refused(beyondLimit.Code, beyondLimit.Message);
+        if (call.LeavesHeadroom && !headroom.Admits(partition))
+            return ProduceResult.Refused(ErrorCode.KafkaStorageError);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
@@ -184,6 +192,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 {
     /// <summary>The caller for which the <see cref="ProduceRouter"/> of another node sends the call. It counts only from a node.</summary>
     public Caller? OnBehalfOf { get; init; }
+
+    /// <summary>The records will be forwarded, so the <see cref="DiskHeadroom"/> may refuse them with KAFKA_STORAGE_ERROR.</summary>
+    public bool LeavesHeadroom { get; init; }
 
     internal BatchWriter Writer { get; set; }
 

@@ -66,6 +66,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public bool IsStuck => !IsEmpty && Node.MonotonicMs - _progressMs >= StuckAfterMs;
 
+    /// <summary>Only a target on a disk can be waiting for the space that the letters take.</summary>
+    public bool MayLackSpace => IsStuck && Target is { IsInMemory: false };
+
     /// <summary>Why its letters wait, in the words of <see cref="WaitReasons"/>; null while they move.</summary>
     public string? Obstacle => IsStuck && Fault is { } fault ? $"{WaitReasons.Target}{(Topic is "" ? Target?.Name : Topic)} {fault}" : null;
 
@@ -118,10 +121,21 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             );
     }
 
+    /// <summary>Gives up all letters but those that may be on their way.</summary>
+    public void Purge()
+    {
+        var keptCount = Math.Max(1, state.SentCount);
+        for (; state.Offsets.Count > keptCount || _tail.Count > 0; ListTail(keptCount + LettersPerBatch))
+        {
+            state.Offsets[keptCount..].ForEach(offset => router.OnLeft(offset, hasArrived: false));
+            state.Offsets.RemoveRange(keptCount, state.Offsets.Count - keptCount);
+        }
+    }
+
     /// <summary>Begins to ship, unless it does or has nothing.</summary>
     public void Start()
     {
-        ListTail();
+        ListTail(LettersPerBatch);
         if (_isRunning || IsEmpty)
             return;
         _isRunning = true;
@@ -263,7 +277,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     /// <summary>Waits for memory, reads and prepares the batch in a step, and sends it.</summary>
     /// <returns>INVALID_RECORD if the log has lost a letter, so that the batch is planned again.</returns>
-    private async Task<ErrorCode> WithinBudgetAsync<T>(UnreadBatch unread, Func<List<AmqpMessage>, T> prepare, Func<T, Task<ErrorCode>> send)
+    private async Task<ErrorCode> WithinBudgetAsync<T>(
+        UnreadBatch unread,
+        Func<List<AmqpMessage>, T> prepare,
+        Func<T, Task<ErrorCode>> send
+    )
         where T : class
     {
         var (budget, bytes) = (Node.Budgets.AmqpBatches.ShareOf(router.User), 2 * unread.SizeBytes);
@@ -338,15 +356,15 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     {
         if (count > 0)
             (_progressMs, _refusal) = (Node.MonotonicMs, ErrorCode.None);
-        state.Offsets[..count].ForEach(router.OnLeft);
+        state.Offsets[..count].ForEach(offset => router.OnLeft(offset, hasArrived: true));
         state.Offsets.RemoveRange(0, count);
         Store(null);
-        ListTail();
+        ListTail(LettersPerBatch);
     }
 
-    private void ListTail()
+    private void ListTail(int listedMax)
     {
-        while (state.Offsets.Count < LettersPerBatch && _tail.First?.Value is { } run)
+        while (state.Offsets.Count < listedMax && _tail.First?.Value is { } run)
         {
             state.Offsets.Add(run.First);
             router.OnListed(run.First, this);
@@ -359,7 +377,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     }
 
     private List<OutgoingRecord> RecordsOf(List<AmqpMessage> messages, AmqpQueue target) =>
-        [.. messages.Zip(state.Offsets, (message, offset) => MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset)))];
+        [
+            .. messages.Zip(state.Offsets, (message, offset) =>
+                MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset))
+            ),
+        ];
 
     private Shipment ShipmentOf(List<OutgoingRecord> records, AmqpQueue target, Uuid topicId) =>
         new(topicId, [new(state.Partition, records, state.ProducerId, state.Sequence)], target.Record.MetadataOffset);

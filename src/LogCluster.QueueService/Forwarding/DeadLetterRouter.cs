@@ -153,6 +153,23 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         _waiters.RemoveAll(waiter => waiter.IsOver);
     }
 
+    /// <summary>
+    /// The part of a purge that ends a full disk: there it gives up the letters for stuck targets, and all that wait behind them. With
+    /// enough space they stay, because they have left the queue. Call it under the lock of the window. Returns how many have ended.
+    /// </summary>
+    public long Purge()
+    {
+        var stuck = _outboxes.Values.Where(outbox => outbox.MayLackSpace).ToList();
+        if ((stuck.Count == 0 && _denied.Count == 0) || !store.IsShortOfSpace)
+            return 0;
+        var finishedCount = _finishedCount;
+        stuck.ForEach(outbox => outbox.Purge());
+        for (TakeLetters(); _denied.TryDequeue(out var offset) || _unrouted.TryDequeue(out offset); TakeLetters())
+            Finish(offset, hasDeadLetter: false);
+        _window.Dead.HasChanges = true;
+        return _finishedCount - finishedCount;
+    }
+
     public void Close()
     {
         Steps.Close();
@@ -207,12 +224,12 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     public void OnListed(long offset, DeadLetterOutbox outbox) => _letters[offset].Tails!.Remove(outbox);
 
     /// <summary>A letter has left an outbox.</summary>
-    public void OnLeft(long offset)
+    public void OnLeft(long offset, bool hasArrived)
     {
         var letter = _letters[offset];
         Invariant.Check(letter.OutboxCount > 0);
         if (--letter.OutboxCount == 0)
-            Finish(offset, hasDeadLetter: true);
+            Finish(offset, hasDeadLetter: hasArrived);
     }
 
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;

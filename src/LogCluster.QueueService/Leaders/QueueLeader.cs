@@ -372,7 +372,7 @@ internal sealed class QueueLeader
         {
             case QueueInquiry inquiry:
                 var counts = new QueueCounts { Messages = _store.Drive(window => window.ReadyCount), Consumers = _consumers.ConsumerCount };
-                var isDone = !inquiry.Purges || await PurgeAsync();
+                var isDone = !inquiry.Purges || await PurgeAsync(counts);
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
                 _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;
@@ -397,12 +397,13 @@ internal sealed class QueueLeader
         }
     }
 
-    private Task<bool> PurgeAsync() =>
+    private Task<bool> PurgeAsync(QueueCounts counts) =>
         _store.Drive(window =>
         {
             // The messages that channels have claimed must be in the window, or they would end with the backlog.
             while (window.HasEarlyRecords && _store.Fill(window, new(window.AvailableCount + 1, IsForHolder: true))) { }
             window.Purge();
+            counts.Messages += _router.Purge();
             return _store.StoreAsync();
         });
 

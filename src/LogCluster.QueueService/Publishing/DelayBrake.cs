@@ -18,9 +18,13 @@ internal sealed class DelayBrake(NodeLinks links, AmqpContext node)
     /// <summary>A stuck exchange only slows its publishers down, since their messages are safe in its log.</summary>
     private const int WaitMsMax = 2_000;
 
+    /// <summary>The headroom on the disk counts only the messages that the exchange has read.</summary>
+    private const int AllowanceBytes = 16 << 20;
+
     private static int DelayAllowance => Knob.Of(4_096, min: 64);
 
     private int _writtenCount;
+    private long _writtenBytes;
 
     /// <summary>Runs on the leader of the exchange topic. Null if this node has not loaded that exchange.</summary>
     public static async Task<DelayBacklog?> ServeAsync(DelayBacklog question, AmqpContext node) =>
@@ -31,16 +35,18 @@ internal sealed class DelayBrake(NodeLinks links, AmqpContext node)
             : null;
 
     /// <summary>Completes when so many more messages may be written to the exchange topic.</summary>
-    public async ValueTask WaitAsync(TopicImage topic, int count)
+    public async ValueTask WaitAsync(TopicImage topic, int count, int bytes)
     {
         _writtenCount += count;
-        if (_writtenCount < DelayAllowance)
+        _writtenBytes += bytes;
+        if (_writtenCount < DelayAllowance && _writtenBytes < AllowanceBytes)
             return;
-        _writtenCount = 0;
+        var unreadMax = Math.Min(_writtenCount, DelayAllowance);
+        (_writtenCount, _writtenBytes) = (0, 0);
         for (var endMs = node.MonotonicMs + WaitMsMax; node.MonotonicMs < endMs && !node.IsStopped; await node.PauseAsync(PauseMs))
         {
             var backlog = await links.CallAsync<DelayBacklog>(node.LeaderOf(topic, 0), new DelayBacklog { TopicId = topic.Id });
-            if (backlog?.Unread <= DelayAllowance)
+            if (backlog?.Unread <= unreadMax)
                 return;
         }
     }

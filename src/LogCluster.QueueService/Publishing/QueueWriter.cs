@@ -25,6 +25,9 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 
     protected AmqpContext Node => node;
 
+    /// <summary>Its messages may have to be written to other queues before they can go.</summary>
+    protected bool Forwards => (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
+
     /// <summary>A larger message travels alone.</summary>
     protected abstract int BatchBytesMax { get; }
 
@@ -167,7 +170,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
             return (0, "its topic is an exchange");
         if (Brake is not null && _undecided != batch)
-            await Brake.WaitAsync(topic, batch.Count);
+            await Brake.WaitAsync(topic, batch.Count, batch.Sum(static publication => publication.Message.Bytes.Length));
         var mayGoOn = _undecided is null || (_undecided == batch && Node.Rules.RetriesIdempotently);
         if (_producerId is null || !mayGoOn || _sequence > int.MaxValue - batch.Count)
         {
@@ -228,6 +231,8 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         var headers = new List<RecordHeader>();
         foreach (var publication in batch)
             MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
-        return await Node.Writes.WriteAsNodeAsync(new(topic, partition, builder.Build(), IsAbandoned: () => false));
+        return await Node.Writes.WriteAsNodeAsync(
+            new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = Forwards }
+        );
     }
 }

@@ -15,6 +15,9 @@ internal interface IQueueStore
     /// <summary>Channels may hold messages that a former leader has delivered.</summary>
     bool HadLeader { get; }
 
+    /// <summary>Its log is on a disk that is short of space.</summary>
+    bool IsShortOfSpace => false;
+
     /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
     int LeaderEpoch { get; }
 

@@ -28,6 +28,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     /// <summary>After a failed open: another load would fail too.</summary>
     public bool LacksState => !share.NeedsSuccessor;
 
+    public bool IsShortOfSpace => node.Partitions.Directories.Of(Log).IsShortOfSpace;
+
     public int LeaderEpoch => share.Epoch.Value;
 
     public long EndOffset => Log.LogEndOffset;

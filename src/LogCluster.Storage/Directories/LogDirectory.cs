@@ -25,6 +25,9 @@ public sealed class LogDirectory : IDisposable
     /// <summary>A large disk is not short of space while it has so much, which lasts for several seconds at any rate of writes.</summary>
     private const long AmpleBytes = 4L << 30;
 
+    /// <summary>Enough for the swing of the journal, and for a few segments of a queue.</summary>
+    private const long HeadroomBytesMax = 512L << 20;
+
     private readonly WatchedDisk _disk;
     private readonly IDisposable _processLock;
     private readonly CleanShutdown _shutdown;
@@ -38,7 +41,8 @@ public sealed class LogDirectory : IDisposable
         _shutdown = new CleanShutdown(disk, path, options.RecoveryThreads);
         _disk = new WatchedDisk(disk, _ => observer?.OnFailed(this), () => observer?.OnFull(this), _shutdown.BeforeChange);
         _logs = new DirectoryLogs(_disk, path, options.Random, WasCleanlyClosed, observer) { HasBucket = options.HasBucket };
-        Journal = new LogJournal(_disk, path, options.JournalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
+        var journalBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(path) / 8);
+        Journal = new LogJournal(_disk, path, journalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
         Futures = new FutureLogs(_logs, Journal);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);
     }
@@ -177,19 +181,24 @@ public sealed class LogDirectory : IDisposable
     /// Less than a quarter of the disk is free, and less than 4 GiB. Data that is only kept as a courtesy should go then. False if the disk
     /// does not answer.
     /// </summary>
-    public bool IsShortOfSpace
+    public bool IsShortOfSpace => HasLessFree(totalBytes => Math.Min(totalBytes / 4, AmpleBytes));
+
+    /// <summary>
+    /// Beside these bytes, less than an eighth of the disk is free, and less than 512 MiB. That headroom is for records that must be
+    /// written before others can go. False if the disk does not answer.
+    /// </summary>
+    public bool LacksHeadroom(long neededBytes = 0) => HasLessFree(totalBytes => neededBytes + Math.Min(totalBytes / 8, HeadroomBytesMax));
+
+    private bool HasLessFree(Func<long, long> bytesOfTotal)
     {
-        get
+        try
         {
-            try
-            {
-                var (totalBytes, usableBytes) = Capacity;
-                return usableBytes < Math.Min(totalBytes / 4, AmpleBytes);
-            }
-            catch (IOException)
-            {
-                return false;
-            }
+            var (totalBytes, usableBytes) = Capacity;
+            return usableBytes < bytesOfTotal(totalBytes);
+        }
+        catch (IOException)
+        {
+            return false;
         }
     }
 

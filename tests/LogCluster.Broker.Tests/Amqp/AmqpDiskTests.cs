@@ -47,6 +47,64 @@ public sealed class AmqpDiskTests
     }
 
     [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_backlog_that_waits_to_be_forwarded_leaves_room_to_drain(bool isDelayed)
+    {
+        const int WaitMs = 30_000;
+        using var broker = AmqpNodes.One([.. Settings, ("log.roll.ms", "1000")]);
+        Limit(broker.Machine.Disk);
+        broker.RunAmqp(async worker =>
+        {
+            await worker.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+            await worker.BindAsync(await worker.DeclareAsync("jobs"), "later");
+            await worker.DeclareAsync("retry", AmqpDeadLetterTests.Into("jobs", ("x-message-ttl", WaitMs)));
+            var publisher = await broker.OpenAmqpAsync();
+            var properties = new Table { ["headers"] = new Table { ["x-delay"] = WaitMs } };
+            var count = 0;
+            for (var isConfirmed = true; isConfirmed; count++)
+            {
+                var confirm = publisher.PublishAsync(isDelayed ? "later" : "", "retry", Large, properties);
+                await broker.Delay(TimeSpan.FromMilliseconds(100));
+                isConfirmed = await Task.WhenAny(confirm, broker.Delay(Moment)) == confirm;
+            }
+
+            await worker.FillAsync(await worker.DeclareAsync("other"), Large);
+            await worker.ConsumeAsync("jobs", noAck: true);
+            for (; count > 0; count--)
+                Assert.NotNull(await worker.NextAsync(12 * Moment));
+        });
+        Assert.Contains(broker.Log, entry => entry.EventId == EventIds.HeadroomReached);
+        broker.Failures.Clear();
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_purge_drops_the_dead_letters_for_a_stuck_target_only_on_a_short_disk(bool isShort)
+    {
+        using var broker = AmqpNodes.One(Settings);
+        Limit(broker.Machine.Disk);
+        broker.RunAmqp(async channel =>
+        {
+            await channel.DeclareAsync("dead");
+            await channel.DeclareAsync("retry", AmqpDeadLetterTests.Into("dead", ("x-message-ttl", 1)));
+            broker.Machine.Disk.Faults.Full = path => path.Contains("/dead-queue-0/", StringComparison.Ordinal);
+            await channel.FillAsync("retry", "first");
+            await broker.Delay(Moment);
+            await channel.FillAsync("retry", Enumerable.Repeat("later", 600));
+            await broker.Delay(Moment);
+            if (isShort)
+                MakeShort(broker.Machine.Disk);
+            Assert.Equal(isShort ? 600 : 0, (await channel.CallAsync("queue.purge", "retry")).Number("messages"));
+            broker.Machine.Disk.Faults.Full = null;
+            await broker.Delay(4 * Moment);
+            Assert.Equal(isShort ? 1 : 601, await channel.CountAsync("dead"));
+        });
+        broker.Failures.Clear();
+    }
+
+    [Theory]
     [InlineData(0)]
     [InlineData(3)]
     public void Only_the_open_messages_are_left_of_more_than_the_disk_takes(int priorityMax)

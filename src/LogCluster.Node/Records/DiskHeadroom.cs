@@ -1,0 +1,36 @@
+using LogCluster.Core;
+using LogCluster.Node.Partitions;
+using LogCluster.Replication.InSync;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// Stops the publishers of messages that will be forwarded, before the disk is full. Such a message leaves only after it has been written
+/// again, so a backlog that took the last byte would never drain. Thread-safe.
+/// </summary>
+/// <param name="pendingBytesOf">The messages that wait in a partition of an exchange; 0 for any other.</param>
+public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partition, long> pendingBytesOf, ILogger logger)
+{
+    /// <summary>A due message is written twice to the store of its exchange, then to the delay queue, and then to its own.</summary>
+    private const int CopiesOfPending = 4;
+
+    /// <summary>A refusal is logged.</summary>
+    internal bool Admits(Partition partition)
+    {
+        if (!partition.IsLeader)
+            return true;
+        var directory = partitions.Directories.Of(partition.Log);
+        if (!directory.LacksHeadroom(CopiesOfPending * pendingBytesOf(partition)))
+            return true;
+        LogHeadroomReached(logger, partition.TopicPartition, directory.Path);
+        return false;
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.HeadroomReached,
+        Level = LogLevel.Warning,
+        Message = "The publishers of {Partition} wait, because the rest of the disk of {Directory} is needed to forward its messages"
+    )]
+    private static partial void LogHeadroomReached(ILogger logger, TopicPartition partition, string directory);
+}
