@@ -30,6 +30,9 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
     /// <summary>It rests so many times as long as it has worked without freeing anything.</summary>
     private const int RestFactor = 10;
 
+    /// <summary>A smaller file takes no less of the disk.</summary>
+    private const int BlockBytes = 4_096;
+
     private readonly OffsetMonitor _stop = new(node.Time);
     private readonly ConditionalWeakTable<Partition, FinishedCompaction> _compactions = [];
     private Task _running = Task.CompletedTask;
@@ -72,11 +75,13 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
                 await TryAsync(delayed, () => WakeIfShort(delayed));
         }
 
+        // Small logs go last, or each busy queue would roll every second on a disk that other data keeps short.
+        var isTight = node.Partitions.Directories.Online.Any(directory => directory.LacksHeadroom());
+        var activeBytesMin = Math.Min(FinishedCompaction.SmallSegmentBytes, isTight ? BlockBytes : int.MaxValue);
         var replicas =
             from queue in queues
             let partition = node.Partitions.Find(queue.Record.TopicId, 0)
-            where
-                partition is not null && (partition.Log.SegmentCount > 1 || partition.Log.SizeBytes >= FinishedCompaction.SmallSegmentBytes)
+            where partition is not null && (partition.Log.SegmentCount > 1 || partition.Log.SizeBytes >= activeBytesMin)
             orderby partition.Log.SizeBytes descending, partition.TopicPartition
             select (queue, partition);
         var vainMs = 0L;
@@ -87,7 +92,7 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
             await TryAsync(partition, async () =>
             {
                 if ((isDue && partition.Log.SegmentCount > 1) || IsShortOfSpace(partition))
-                    await CleanAsync(queue, partition, compaction, keepMs);
+                    await CleanAsync(queue, partition, compaction, keepMs, activeBytesMin);
             });
             vainMs += compaction.FreedBytes > freedBytes ? 0 : node.MonotonicMs - startMs;
         }
@@ -102,7 +107,7 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
         return Task.CompletedTask;
     }
 
-    private async Task CleanAsync(AmqpQueue queue, Partition partition, FinishedCompaction compaction, long keepMs)
+    private async Task CleanAsync(AmqpQueue queue, Partition partition, FinishedCompaction compaction, long keepMs, int activeBytesMin)
     {
         var (error, summary) = await node.Queues.Services.States.SummarizeAsync(
             new(queue.Record.Resource, new(partition.TopicId, 0)),
@@ -119,7 +124,10 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
             KeptAfterMs: wallClockMs - keepMs,
             () => IsShortOfSpace(partition),
             () => RoomBytesOf(partition)
-        );
+        )
+        {
+            ActiveBytesMin = activeBytesMin,
+        };
         var (freedBytes, readBytes) = (compaction.FreedBytes, 0);
         try
         {

@@ -37,7 +37,7 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
         {
             var (view, sizeBytes) = (log.View, log.SizeBytes);
             var endOffset = view.EndOffsetOf(0);
-            if (endOffset > Math.Min(finished.StartOffset, EndOffsetOf(finished, limits)) || IsSmallAndActive(view, 0))
+            if (endOffset > Math.Min(finished.StartOffset, EndOffsetOf(finished, limits)) || IsSmallAndActive(view, 0, limits))
                 return;
             _ = log.Retention.AdvanceLogStartOffset(endOffset, RemovalCause.Space);
             if (log.Retention.DeleteOldSegments(limits.HighWatermark, limits.WallClockMs) == 0)
@@ -62,7 +62,7 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
             var (segment, endOffset) = (view.Segments[index], view.EndOffsetOf(index));
             var isActive = index == view.Segments.Length - 1;
             var isOld = !isActive && view.NewestMsOf(index) <= limits.KeptAfterMs;
-            if (endOffset <= offset || !(isOld || isShort) || IsSmallAndActive(view, index))
+            if (endOffset <= offset || !(isOld || isShort) || IsSmallAndActive(view, index, limits))
                 yield break;
             foreach (var bytes in Measure(view, index, rule))
                 yield return bytes;
@@ -86,8 +86,8 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
         }
     }
 
-    private static bool IsSmallAndActive(LogView view, int index) =>
-        index == view.Segments.Length - 1 && view.SizeOf(index) < SmallSegmentBytes;
+    private static bool IsSmallAndActive(LogView view, int index, FinishedLimits limits) =>
+        index == view.Segments.Length - 1 && view.SizeOf(index) < limits.ActiveBytesMin;
 
     private long EndOffsetOf(IFinishedRecords finished, FinishedLimits limits) =>
         Math.Min(finished.EndOffsetIn(log), log.LastStableOffset(limits.HighWatermark));
@@ -204,10 +204,8 @@ public interface IFinishedRecords
 /// <param name="KeptAfterMs">Records with a later timestamp stay, unless the disk is short of space.</param>
 /// <param name="IsShortOfSpace">Asked before each segment.</param>
 /// <param name="RoomBytes">Returns how large the copy of a segment may be.</param>
-public sealed record FinishedLimits(
-    long HighWatermark,
-    long WallClockMs,
-    long KeptAfterMs,
-    Func<bool> IsShortOfSpace,
-    Func<long> RoomBytes
-);
+public sealed record FinishedLimits(long HighWatermark, long WallClockMs, long KeptAfterMs, Func<bool> IsShortOfSpace, Func<long> RoomBytes)
+{
+    /// <summary>A smaller active segment stays as it is.</summary>
+    public int ActiveBytesMin { get; init; } = FinishedCompaction.SmallSegmentBytes;
+}

@@ -95,7 +95,7 @@ public sealed class AmqpDiskTests
             await channel.FillAsync("retry", Enumerable.Repeat("later", 600));
             await broker.Delay(Moment);
             if (isShort)
-                MakeShort(broker.Machine.Disk);
+                MakeShort(broker.Machine.Disk, usableBytes: 500_000);
             Assert.Equal(isShort ? 600 : 0, (await channel.CallAsync("queue.purge", "retry")).Number("messages"));
             broker.Machine.Disk.Faults.Full = null;
             await broker.Delay(4 * Moment);
@@ -132,6 +132,23 @@ public sealed class AmqpDiskTests
         broker.Start();
         broker.RunAmqp(async channel => Assert.Equal(["held 0", "held 1", "held 2", "unread"], await channel.DrainAsync("jobs")));
         Assert.DoesNotContain(broker.Log, entry => entry.EventId is EventIds.QueueRecordsLost or EventIds.DirectoryFull);
+    }
+
+    [Fact]
+    public void Many_small_queues_without_open_messages_do_not_fill_the_disk()
+    {
+        using var broker = AmqpNodes.One(Settings);
+        Limit(broker.Machine.Disk);
+        broker.RunAmqp(async channel =>
+        {
+            for (var i = 0; i < 30; i++)
+            {
+                var confirm = channel.PublishAsync("", await channel.DeclareAsync($"jobs{i}"), new string('x', 600_000));
+                Assert.Same(confirm, await Task.WhenAny(confirm, broker.Delay(Moment)));
+                await channel.GetAsync($"jobs{i}", noAck: true);
+                await broker.Delay(TimeSpan.FromSeconds(1));
+            }
+        });
     }
 
     [Fact]
@@ -245,8 +262,9 @@ public sealed class AmqpDiskTests
 
     private static void Limit(SimulatedDisk disk) => (disk.Faults.CapacityBytes, disk.Faults.FreesDeletedFiles) = (DiskBytes, true);
 
-    /// <summary>Leaves a megabyte beside the reserve.</summary>
-    private static void MakeShort(SimulatedDisk disk) => disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 3_000_000;
+    /// <summary>Leaves so much beside the reserve.</summary>
+    private static void MakeShort(SimulatedDisk disk, int usableBytes = 1_000_000) =>
+        disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 2_000_000 - usableBytes;
 
     /// <summary>Publishes and finishes large, urgent messages, half a megabyte in a second.</summary>
     private static async Task PassAsync(AmqpChannel channel, Func<TimeSpan, Task> delay, int count)
