@@ -12,6 +12,10 @@ namespace LogCluster.Core.Buffers;
 /// eighths, and the next one always finds room. A caller that waits for its user's share holds up no other user.
 /// </para>
 /// <para>
+/// While the oldest caller waits for the whole budget, other users may pass it, as long as all that they hold leaves room for it. So it
+/// waits only for memory that was in use before, and cannot starve (backfilling).
+/// </para>
+/// <para>
 /// Every request passes here, so the lock is only for the queues of waiters. A waiter enters its queue and then looks at the used bytes; a
 /// release changes the used bytes and then looks for waiters. Both steps are interlocked, so at least one of them sees the other.
 /// </para>
@@ -45,6 +49,12 @@ public sealed class MemoryBudget
     /// <summary>Memory for small amounts while this budget is exhausted, so that they do not queue behind large ones.</summary>
     public MemoryBudget? Spare { get; init; }
 
+    /// <summary>
+    /// A user that holds nothing and would have to wait may exceed the limit by so much. For a budget whose last eighth is less than one
+    /// large amount.
+    /// </summary>
+    public long OverdraftBytes { get; init; }
+
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
     /// <summary>For a share, the bytes that its user may still take.</summary>
@@ -56,7 +66,7 @@ public sealed class MemoryBudget
     /// </summary>
     public long AwaitedBytes => IsShare ? Volatile.Read(ref _queuedBytes) : Volatile.Read(ref _ledger.AwaitedBytes);
 
-    /// <summary>Whether a new caller would have to queue behind others.</summary>
+    /// <summary>Whether a new caller may have to queue behind others.</summary>
     public bool IsExhausted => Volatile.Read(ref _queuedBytes) > 0 || Volatile.Read(ref _ledger.AwaitedBytes) > 0;
 
     /// <summary>How often a caller of any user had to wait, was refused, or has charged bytes of the last eighth.</summary>
@@ -106,10 +116,10 @@ public sealed class MemoryBudget
         return WaitAsync(waiter, cancellation);
     }
 
-    /// <summary>Acquires the bytes only if they are within the limit now, and no other caller waits.</summary>
+    /// <summary>Acquires the bytes only if they are within the limit now, and take them from no caller that waits.</summary>
     public bool TryAcquire(long bytes)
     {
-        if (!IsExhausted && FitsShare(bytes, heldBytes: null) && TryUse(bytes, heldBytes: null))
+        if (FitsShare(bytes, heldBytes: null) && (IsExhausted ? TryPassAtOnce(bytes) : TryUse(bytes, heldBytes: null)))
             return true;
         Interlocked.Increment(ref _ledger.ShortageCount);
         return false;
@@ -182,6 +192,9 @@ public sealed class MemoryBudget
             {
                 if (next is null || _whole.UsedBytes != _ledger.Queues.Sum(queue => queue._heldByWaiters))
                 {
+                    _ledger.Block(next);
+                    if (next is not null && GrantPassing())
+                        continue;
                     Volatile.Write(ref _ledger.AwaitedBytes, awaitedBytes);
                     return;
                 }
@@ -193,6 +206,39 @@ public sealed class MemoryBudget
             next.Budget.Remove(next);
             next.Granted.SetResult();
         }
+    }
+
+    /// <summary>Grants one waiter that may pass the blocked one. False if there is none.</summary>
+    private bool GrantPassing()
+    {
+        foreach (var queue in _ledger.Queues)
+        {
+            var first = queue._waiting.First!.Value;
+            if (!queue.TryPass(first.Bytes, first.HeldBytes))
+                continue;
+            queue.Remove(first);
+            first.Granted.SetResult();
+            return true;
+        }
+
+        return false;
+    }
+
+    private bool TryPassAtOnce(long bytes)
+    {
+        lock (_ledger.Lock)
+            return _waiting.Count == 0 && TryPass(bytes, heldBytes: null);
+    }
+
+    private bool TryPass(long bytes, long? heldBytes)
+    {
+        if (!IsShare || _ledger.Blocked is not { } blocked || blocked.Budget == this || !FitsShare(bytes, heldBytes))
+            return false;
+        var passedBytes = _ledger.Passers.Where(share => share != this).Sum(share => share.UsedBytes) + UsedBytes + bytes;
+        if (passedBytes + blocked.HeldBytes + blocked.Bytes > LimitBytes || !TryUse(bytes, heldBytes))
+            return false;
+        _ledger.Passers.Add(this);
+        return true;
     }
 
     /// <summary>Finds the oldest waiter that its share does not hold back.</summary>
@@ -241,10 +287,11 @@ public sealed class MemoryBudget
     /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
     private bool TryUse(long bytes, long? heldBytes)
     {
+        var overdraftBytes = IsShare && heldBytes == 0 && UsedBytes == 0 ? _whole.OverdraftBytes : 0;
         while (true)
         {
             var usedBytes = _whole.UsedBytes;
-            if (usedBytes != heldBytes && usedBytes + bytes > LimitBytes)
+            if (usedBytes != heldBytes && usedBytes + bytes > LimitBytes + overdraftBytes)
                 return false;
             if (Interlocked.CompareExchange(ref _whole._usedBytes, usedBytes + bytes, usedBytes) == usedBytes)
                 break;
@@ -275,6 +322,19 @@ public sealed class MemoryBudget
 
         /// <summary>Since idle shares were last forgotten.</summary>
         public int NewShareCount { get; set; }
+
+        /// <summary>The oldest waiter that only the whole budget holds back; null without one.</summary>
+        public Waiter? Blocked { get; private set; }
+
+        /// <summary>The shares that have passed it.</summary>
+        public HashSet<MemoryBudget> Passers { get; } = [];
+
+        public void Block(Waiter? waiter)
+        {
+            if (waiter != Blocked)
+                Passers.Clear();
+            Blocked = waiter;
+        }
     }
 
     private sealed class Waiter(MemoryBudget budget, long ticket, long bytes, long heldBytes)

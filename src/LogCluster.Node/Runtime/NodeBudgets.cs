@@ -34,6 +34,9 @@ public sealed record NodeBudgets(
     /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
     private const long ControllerBytesMax = 128L << 20;
 
+    /// <summary>The largest message of AMQP, with its properties.</summary>
+    private const long MessageBytesMax = 17L << 20;
+
     /// <summary>The most entries in all arrays of one request. A request with so many fills the default budget for requests.</summary>
     public int RequestEntriesMax { get; private init; }
 
@@ -102,9 +105,9 @@ public sealed record NodeBudgets(
             new MemoryBudget("exchanges", memoryBytes / 8)
         )
         {
-            AmqpPublishes = new("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
+            AmqpPublishes = OfMessages("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
             AmqpBatches = new("AMQP batches", memoryBytes / 16) { Spare = new("small AMQP batches", memoryBytes / 64) },
-            AmqpDeliveries = new("AMQP deliveries", responseBytes / 2),
+            AmqpDeliveries = OfMessages("AMQP deliveries", responseBytes / 2),
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             Downloads = new("downloads from the bucket", Math.Min(ResponseBytesMax, memoryBytes / 8)),
@@ -116,6 +119,10 @@ public sealed record NodeBudgets(
     public ConnectionLimits ClientLimits(NodeConfig config) => LimitsOf(config, ClientRequests, ClientResponses);
 
     public ConnectionLimits ControllerLimits(NodeConfig config) => LimitsOf(config, ControllerRequests, ControllerResponses);
+
+    /// <summary>Slow clients hold such memory for long, and the largest message of another user must not wait for them.</summary>
+    private static MemoryBudget OfMessages(string name, long limitBytes) =>
+        new(name, limitBytes) { OverdraftBytes = Math.Clamp(MessageBytesMax - (limitBytes / 8), 0, limitBytes / 2) };
 
     private static ConnectionLimits LimitsOf(NodeConfig config, MemoryBudget requests, MemoryBudget responses) =>
         new()

@@ -25,6 +25,9 @@ internal sealed class Outflow(MemoryBudget budget, ClientSession session)
 
     private static readonly TimeSpan StallMax = TimeSpan.FromSeconds(30);
 
+    /// <summary>The same while only its own user waits. A worker that is busy for longer also misses the usual heartbeats.</summary>
+    private static readonly TimeSpan OwnStallMax = TimeSpan.FromMinutes(2);
+
     /// <summary>So much is in no budget, so small messages flow while large ones wait.</summary>
     private readonly int _allowanceBytes = Knob.Of(128 << 10, name: "OutflowAllowanceBytes");
     private readonly int _chargedBytesMax = Knob.Of(1 << 30, name: "OutflowBytesMax");
@@ -46,7 +49,10 @@ internal sealed class Outflow(MemoryBudget budget, ClientSession session)
     public long CreditBytes => Math.Max(_allowanceBytes / 2, _refused.Count > 0 || budget.IsExhausted ? 0 : budget.FreeBytes / CreditParts);
 
     /// <summary>Other clients wait for memory that this one holds, and it has long stopped reading.</summary>
-    public bool IsInTheWay => _unsentBytes > _allowanceBytes && budget.IsExhausted && session.Connection.SlowSendTime > StallMax;
+    public bool IsInTheWay =>
+        _unsentBytes > _allowanceBytes
+        && budget.IsExhausted
+        && session.Connection.SlowSendTime > (budget.ShareOf(user: null).AwaitedBytes > 0 ? StallMax : OwnStallMax);
 
     /// <summary>After true the caller holds the bytes, until it returns them with <see cref="Count"/>. From any thread.</summary>
     public bool TryAdmit(Attachment attachment, int bytes)

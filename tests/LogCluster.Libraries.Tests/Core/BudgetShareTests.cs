@@ -47,6 +47,32 @@ public sealed class BudgetShareTests
     }
 
     [Fact]
+    public async Task Other_users_pass_a_large_amount_as_long_as_they_leave_room_for_it()
+    {
+        var third = _whole.ShareOf(Principal.User("third"));
+        Assert.True(Shop.TryAcquire(300));
+        var large = Bank.AcquireAsync(700).AsTask();
+        Assert.True(third.TryAcquire(60));
+        Assert.True(third.AcquireAsync(40).AsTask().IsCompletedSuccessfully);
+        Assert.False(third.TryAcquire(1));
+        Assert.False(Shop.TryAcquire(1));
+        Shop.Release(300);
+        await large;
+        Assert.Equal((800, false), (_whole.UsedBytes, _whole.IsExhausted));
+    }
+
+    [Fact]
+    public void Only_a_user_that_holds_nothing_gets_the_overdraft()
+    {
+        var whole = new MemoryBudget("test", limitBytes: 800) { OverdraftBytes = 200 };
+        var (shop, bank) = (whole.ShareOf(Principal.User("shop")), whole.ShareOf(Principal.User("bank")));
+        Assert.True(shop.TryAcquire(700));
+        Assert.True(bank.AcquireAsync(250).AsTask().IsCompletedSuccessfully);
+        Assert.False(bank.AcquireAsync(1).AsTask().IsCompleted);
+        Assert.False(whole.ShareOf(Principal.User("third")).AcquireAsync(51).AsTask().IsCompleted);
+    }
+
+    [Fact]
     public async Task Owners_of_one_user_that_all_wait_for_more_do_not_wait_for_each_other()
     {
         Assert.True(Shop.TryAcquire(600));
