@@ -69,7 +69,9 @@ public sealed class MemoryBudget
     /// <summary>Whether a new caller may have to queue behind others.</summary>
     public bool IsExhausted => Volatile.Read(ref _queuedBytes) > 0 || Volatile.Read(ref _ledger.AwaitedBytes) > 0;
 
-    /// <summary>How often a caller of any user had to wait, was refused, or has charged bytes of the last eighth.</summary>
+    /// <summary>
+    /// How often a caller of any user had to wait, was refused, or has charged bytes with less than an eighth left for it.
+    /// </summary>
     public long ShortageCount => Volatile.Read(ref _ledger.ShortageCount);
 
     private bool IsShare => _whole != this;
@@ -132,7 +134,8 @@ public sealed class MemoryBudget
     public void Charge(long bytes)
     {
         // Such owners take less and less as the budget fills, so they may never reach its limit.
-        if (Add(bytes) > LimitBytes - (LimitBytes / 8))
+        Add(bytes);
+        if (FreeBytes < LimitBytes / 8)
             Interlocked.Increment(ref _ledger.ShortageCount);
     }
 
@@ -354,17 +357,28 @@ public sealed class MemoryBudget
 /// <summary>The part of a budget that one owner uses, which measures its memory instead of waiting for it. Not thread-safe.</summary>
 public sealed class MemoryCharge(MemoryBudget budget)
 {
-    public MemoryBudget Budget => budget;
+    public MemoryBudget Budget { get; private set; } = budget;
 
     public long Bytes { get; private set; }
+
+    /// <summary>From now on its bytes count in the share of this user.</summary>
+    public void MoveTo(Principal user)
+    {
+        var share = Budget.ShareOf(user);
+        if (share == Budget)
+            return;
+        share.Charge(Bytes);
+        Budget.Release(Bytes);
+        Budget = share;
+    }
 
     /// <summary>Replaces the charged bytes. The owner sets 0 when it ends.</summary>
     public void Set(long bytes)
     {
         if (bytes > Bytes)
-            budget.Charge(bytes - Bytes);
+            Budget.Charge(bytes - Bytes);
         else if (bytes < Bytes)
-            budget.Release(Bytes - bytes);
+            Budget.Release(Bytes - bytes);
         Bytes = bytes;
     }
 }

@@ -7,6 +7,9 @@ public static class Tenants
 
     /// <summary>The tenant that would own a name; null for a name without a prefix.</summary>
     public static string? Of(string name) => name.IndexOf('.', StringComparison.Ordinal) is > 0 and var dot ? name[..dot] : null;
+
+    /// <summary>The user whose share of memory counts for a name, if no other is known. Names without a prefix have one together.</summary>
+    public static Principal UserOf(string name) => Of(name) is { } tenant ? Principal.User(tenant) : Principal.Anonymous;
 }
 
 /// <summary>

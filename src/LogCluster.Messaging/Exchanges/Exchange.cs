@@ -71,7 +71,8 @@ internal sealed class Exchange
     {
         _partition = partition;
         _services = services;
-        _context = new(partition.TopicPartition, store, instructions, services.Runtime.Budgets.Exchanges, services.Time)
+        var memory = services.Runtime.Budgets.Exchanges.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
+        _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
         {
             Rules = services.Rules,
             Metrics = services.Metrics,
@@ -178,7 +179,7 @@ internal sealed class Exchange
         // A wrong state must not be stored: the next load then begins at the last sound one.
         Invariant.Check(State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
         Invariant.Check(State.Outboxes.TrueForAll(outbox => outbox.Count >= (outbox.InFlight?.Count ?? 1)));
-        Store.Commit(VersionPrefix.Encode(State), _services.StoreBytesMax);
+        Store.Commit(VersionPrefix.Encode(State), _services.StoreBytesMaxIn(_context.Memory));
     }
 
     /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>

@@ -57,7 +57,7 @@ internal sealed class ExchangeContext(
 
     public long WallClockMs => time.WallClockMs();
 
-    /// <summary>The memory that all exchanges of the node share.</summary>
+    /// <summary>The memory that all exchanges of its tenant share.</summary>
     public MemoryBudget Memory => memory;
 
     /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
@@ -106,8 +106,7 @@ public sealed record ExchangeServices(
     public int LedCount { get; set; }
 
     /// <summary>The memory for the recent changes of one store. Stores divide half of the budget, and give way when it runs low.</summary>
-    public long StoreBytesMax =>
-        Math.Min(Runtime.Budgets.Exchanges.FreeBytes, Runtime.Budgets.Exchanges.LimitBytes / Math.Max(1, LedCount)) / 2;
+    public long StoreBytesMaxIn(MemoryBudget share) => Math.Min(share.FreeBytes, share.LimitBytes / Math.Max(1, LedCount)) / 2;
 
     public TimeProvider Time => Runtime.Time;
 

@@ -116,7 +116,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         }
         _wantsCopies = _settings.CopiesRecords;
         var records = new List<OutgoingRecord>();
-        var affordable = Math.Min(ShipmentBytesMax, services.Runtime.Budgets.Queues.FreeBytes / 16);
+        var affordable = Math.Min(ShipmentBytesMax, queue.Memory.FreeBytes / 16);
         var room = Math.Min(Math.Min(target!.BatchBytesMax, affordable), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
         foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
         {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Records;
 
 namespace LogCluster.Messaging.Queues;
@@ -10,6 +11,9 @@ namespace LogCluster.Messaging.Queues;
 /// </summary>
 public sealed record QueueDeclaration(IMessageFormat Format)
 {
+    /// <summary>The user who has declared it; null if that is not known.</summary>
+    public Principal? Declarer { get; init; }
+
     /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
     public int PriorityMax { get; init; }
 

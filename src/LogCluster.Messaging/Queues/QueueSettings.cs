@@ -58,6 +58,9 @@ public sealed record QueueSettings
     /// <summary>The caller that has named that topic; null if it is not known.</summary>
     public Caller? Owner { get; init; }
 
+    /// <summary>The queue counts in this user's share of the memory: its declarer, or else the tenant of its group.</summary>
+    public Principal Payer { get; init; } = Principal.Anonymous;
+
     public bool CopiesRecords { get; init; }
 
     /// <summary>An operator has stopped its consumers. For members the coordinator does that.</summary>
@@ -97,6 +100,7 @@ public sealed record QueueSettings
             RecordsPerSecond = config.ShareMaxRecordsPerSecond,
             DeadLetterTopic = hasDeadLetters ? config.ErrorsDeadletterqueueTopicName : "",
             Owner = image.Owners.Of(group).GetValueOrDefault(config.ErrorsDeadletterqueueTopicName),
+            Payer = declaration?.Declarer ?? Tenants.UserOf(groupId),
             IsHeld = config.ConsumptionHeld,
             CopiesRecords = config.ErrorsDeadletterqueueCopyRecordEnable,
             Scan = new(

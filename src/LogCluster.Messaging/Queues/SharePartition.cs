@@ -93,11 +93,11 @@ public sealed class SharePartition : IOffsetWaiter
         (Group, Source, _services) = (group, partition, services);
         Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
         Log = new(partition, services.Excerpts, services.Rules, loaded: this);
-        _feeder = new(Log, services.Runtime.Budgets.Queues);
+        _memory = new(services.Runtime.Budgets.Queues.ShareOf(group.Settings.Payer));
+        _feeder = new(Log, _memory);
         _state = new(this, services);
         _createdAt = services.Time.GetTimestamp();
         _watch = new(partition, services.Time);
-        _memory = new(services.Runtime.Budgets.Queues);
         (_stored, Offers, DeadLettersPending) = (new(services.Time), new(services.Time), new(services.Time));
     }
 
@@ -128,8 +128,11 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
     public OffsetMonitor DeadLettersPending { get; }
 
+    /// <summary>The share of its user in the budget for queues.</summary>
+    public MemoryBudget Memory => _memory.Budget;
+
     /// <summary>Its window is far larger than it could grow now. At rest it then gives up records that wait for their keys.</summary>
-    public bool HasSurplus => _memory.Bytes > 2 * (_services.Runtime.Budgets.Queues.FreeBytes + EmptyBytes);
+    public bool HasSurplus => _memory.Bytes > 2 * (Memory.FreeBytes + EmptyBytes);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
     public OffsetMonitor Offers { get; }
@@ -383,6 +386,9 @@ public sealed class SharePartition : IOffsetWaiter
     {
         Invariant.Check(_lock.IsHeldByCurrentThread);
         _loopDueMs = _roundMs = MonotonicMs;
+        // The declaration, and so its user, may become known after the load.
+        if (!ReferenceEquals(_roundSettings, window.Settings))
+            _memory.MoveTo(window.Settings.Payer);
         _roundSettings = window.Settings;
         // Finds expired and dead records, and the age of the oldest, without any fetch.
         _ = _feeder.Fill(window, FillRequest.Head with { IsForHolder = !IsResting(window) });

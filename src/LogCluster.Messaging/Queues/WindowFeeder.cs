@@ -5,10 +5,10 @@ namespace LogCluster.Messaging.Queues;
 
 /// <summary>
 /// Decides how much of the log a <see cref="DeliveryWindow"/> gets. A window may grow to the size of the memory that is still free in the
-/// node's budget. So busy queues converge on equal parts, and leave one over (Choudhury and Hahne, "Dynamic queue length thresholds for
+/// share of its user. So busy queues converge on equal parts, and leave one over (Choudhury and Hahne, "Dynamic queue length thresholds for
 /// shared-memory packet switches"). Call it under the lock of the window.
 /// </summary>
-internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
+internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
 {
     /// <summary>A scan for a holder stops at so many available records, unless the holder wants more.</summary>
     private const int ReadAheadRecords = 1_000;
@@ -28,7 +28,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryBudget budget)
     /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
     public int AffordableCount(DeliveryWindow window)
     {
-        var count = (window.OpenCount + (budget.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
+        var count = (window.OpenCount + (memory.Budget.FreeBytes / DeliveryWindow.OpenRecordBytes)) / 2;
         return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, (long)DeliveryWindow.OpenRecordsMax + window.UnlimitedCount);
     }
 

@@ -58,7 +58,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private readonly Dictionary<long, Letter> _letters = [];
     private readonly Dictionary<(Uuid Queue, int Partition), DeadLetterOutbox> _outboxes = [];
     private readonly List<Waiter> _waiters = [];
-    private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues);
+    private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
     private Queue<long> _unrouted = new();
 
     /// <summary>The letters that lack a right. They are routed again when the ACLs or the topology have changed.</summary>
@@ -76,11 +76,11 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     public bool IsEmpty => _letters.Count == 0;
 
-    /// <summary>The user in whose share of each budget its letters count; null without an authorizer.</summary>
-    public Principal? User { get; } = Caller.TryParse(queue.Record.Owner)?.Principal;
+    /// <summary>The user in whose share of each budget its letters count.</summary>
+    public Principal User { get; } = UserOf(queue);
 
     /// <summary>The memory of the batches that are on their way.</summary>
-    public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues);
+    public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
 
     /// <summary>
     /// Release 0.9.0 would send the letters of a tail again. So until the upgrade is finalized, outboxes list all letters.
@@ -231,6 +231,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         if (--letter.OutboxCount == 0)
             Finish(offset, hasDeadLetter: hasArrived);
     }
+
+    private static Principal UserOf(AmqpQueue queue) => queue.Options.Declaration.Declarer ?? Tenants.UserOf(queue.Record.Resource);
 
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Core.Security;
 using LogCluster.Messaging.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
@@ -48,6 +49,7 @@ internal sealed class QueueOptions
                 ? DelayedExchanges.Declaration
                 : new(behavior.FollowsRabbit43 ? MessageFormat.WithMiddlePriority : MessageFormat.Published)
                 {
+                    Declarer = Caller.TryParse(queue.Owner)?.Principal,
                     PriorityMax =
                         !behavior.FollowsRabbit43 ? Math.Min(arguments.PriorityMax, byte.MaxValue - (behavior.HasPriority255 ? 0 : 1))
                         : arguments.Topic is null ? QuorumPriorityMax

@@ -46,6 +46,25 @@ public sealed class AmqpShareTests : IDisposable
             await admin.ConsumeAsync(await admin.DeclareAsync("pay"));
         });
 
+    [Fact]
+    public void The_unacknowledged_messages_of_one_user_leave_room_for_those_of_others() =>
+        Run(async () =>
+        {
+            var share = _broker.Node.Budgets!.Queues.ShareOf(Principal.User("shop"));
+            share.Charge(share.FreeBytes);
+            Assert.InRange(await HoldAsync(await _broker.OpenAmqpAsync(Shop), "tasks"), 1, 50);
+            Assert.Equal(300, await HoldAsync(await _broker.OpenAmqpAsync(new("admin", "p")), "pay"));
+        });
+
+    /// <summary>Returns how many of 300 messages a consumer gets that acknowledges none.</summary>
+    private async Task<int> HoldAsync(AmqpChannel channel, string queue)
+    {
+        await channel.FillAsync(await channel.DeclareAsync(queue), Enumerable.Repeat("task", 300));
+        await channel.ConsumeAsync(queue);
+        await _broker.Delay(TimeSpan.FromSeconds(2));
+        return channel.Pushes.Count;
+    }
+
     /// <summary>Fills half of the room that a new connection of shop finds, and returns the number of its channels.</summary>
     private async Task<int> LeakChannelsAsync()
     {
