@@ -13,11 +13,14 @@ namespace LogCluster.Amqp.Connections;
 /// <param name="post">Takes each method, with its memory.</param>
 internal sealed class MethodReader(Session session, Action<ClientMethod> post)
 {
-    /// <summary>A body has its memory from its announcement on, so it must arrive within this time.</summary>
+    /// <summary>A body has its memory from its announcement on, so it may fall only so far behind the slowest rate.</summary>
     private const int ContentMsMax = 60_000;
 
     /// <summary>The same while other publishers wait for that memory.</summary>
     private const int ContentMsMaxWhenShort = 5_000;
+
+    /// <summary>The slowest rate, about 256 kbit/s. A frame of the usual size then arrives within the shorter time.</summary>
+    private const int BodyBytesPerMsMin = 32;
 
     private readonly Dictionary<ushort, Content> _incomplete = [];
     private long _incompleteBytes;
@@ -120,6 +123,12 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         if (content.IsKept)
             piece.CopyTo(content.Bytes.AsSpan(^(int)content.MissingBytes));
         content.MissingBytes -= (ulong)piece.Length;
+        // Progress buys time, but none in advance.
+        if (content.IsTimed)
+            Volatile.Write(
+                ref _incompleteSinceMs,
+                Math.Min(session.Node.MonotonicMs, _incompleteSinceMs + (piece.Length / BodyBytesPerMsMin))
+            );
         if (content.MissingBytes > 0)
             return;
         content.Method.Message = new(content.Bytes);

@@ -36,6 +36,28 @@ public sealed class AmqpShareTests : IDisposable
             Assert.InRange((_broker.World.Now - startedAt).TotalSeconds, 0, 1);
         });
 
+    [Theory]
+    [InlineData(50_000, true)]
+    [InlineData(100, false)]
+    public void A_slow_body_is_judged_by_its_progress_while_others_wait(int bytesPerSecond, bool isHealthy) =>
+        Run(async () =>
+        {
+            var slow = await _broker.OpenAmqpAsync(Shop);
+            slow.Send("basic.publish", "", "nowhere");
+            slow.Client.Send(AmqpClient.Frame(FrameType.Header, 1, Content.Of(new byte[1_500_000], []).Header));
+            await _broker.Delay(TimeSpan.FromMilliseconds(100));
+            var waiting = await _broker.OpenAmqpAsync(Shop);
+            waiting.Send("basic.publish", "", "nowhere");
+            waiting.Client.Send(AmqpClient.Frame(FrameType.Header, 1, Content.Of(new byte[1_500_000], []).Header));
+            for (var second = 0; second < 15 && !slow.Client.Disconnected.IsCompleted; second++)
+            {
+                slow.Client.Send(AmqpClient.Frame(FrameType.Body, 1, new byte[bytesPerSecond]));
+                await _broker.Delay(TimeSpan.FromSeconds(1));
+            }
+
+            Assert.Equal(isHealthy, slow.End is null);
+        });
+
     [Fact]
     public void The_channels_of_one_user_leave_room_for_others() =>
         Run(async () =>
