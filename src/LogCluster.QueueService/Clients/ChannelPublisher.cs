@@ -157,11 +157,12 @@ internal sealed class ChannelPublisher
         var routed = new Routed(Prepare(request.Message, replyAddress), exchange, request.Mandatory);
         var headers = request.Message.Properties.Headers;
         FindKeys(request.Key, headers);
+        Charge(RoutingTable.ChargedStepsOf(_keys));
         if (exchange is not null)
         {
             var work = new RoutingWork(RoutingTable.StepsMax);
             routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues, work) is not null;
-            Charge(work);
+            Charge(work.ChargedSteps);
             return work.IsExceeded
                 ? throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys")
                 : routed;
@@ -181,9 +182,9 @@ internal sealed class ChannelPublisher
     }
 
     /// <summary>The connection starts no further method until its user has paid for costly routing.</summary>
-    private void Charge(RoutingWork work)
+    private void Charge(long steps)
     {
-        if (Node.RoutingDebts.Charge(_session.Connection.Caller.Principal.Name, work.ChargedSteps) is > 0 and var pauseMs)
+        if (Node.RoutingDebts.Charge(_session.Connection.Caller.Principal.Name, steps) is > 0 and var pauseMs)
             _session.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
     }
 

@@ -32,24 +32,24 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
     public (List<AmqpQueue> Targets, string? Denial, long PauseMs) Find(AmqpMessage message)
     {
         var work = new RoutingWork(RoutingTable.StepsMax);
-        var (targets, denial) = Find(message, work);
-        return (targets, denial, node.RoutingDebts.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, work.ChargedSteps));
+        var keys = message.ListKeys();
+        var (targets, denial) = Find(message, keys, work);
+        var steps = work.ChargedSteps + RoutingTable.ChargedStepsOf(keys);
+        return (targets, denial, node.RoutingDebts.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }
 
     /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
     public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
 
-    private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, RoutingWork work)
+    private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, List<string> keys, RoutingWork work)
     {
-        var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(message.ListKeys()));
+        var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(keys));
         if (FindDenial(entries) is { } denial)
             return (targets, denial);
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.FitIntoFrame)
             return (targets, null);
-        var closed = entries is [AmqpExchange exchange]
-            ? topology.Route(exchange, message.ListKeys(), message.Properties, targets, work)
-            : null;
+        var closed = entries is [AmqpExchange exchange] ? topology.Route(exchange, keys, message.Properties, targets, work) : null;
         if (work.IsExceeded)
             return (targets, $"they are too costly to route with the bindings of {entries[0]}");
         if (closed is not null && targets is [])

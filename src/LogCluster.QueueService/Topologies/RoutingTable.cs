@@ -17,6 +17,11 @@ internal sealed record RoutingTable
     /// <summary>A denial is decided and audited each time.</summary>
     private const int DenialSteps = 100;
 
+    /// <summary>A key of CC or BCC is decoded, and for the default exchange its queue is looked up and its right is checked.</summary>
+    private const int KeySteps = 200;
+
+    private const int FreeKeysMax = 8;
+
     public static RoutingTable Empty { get; } = new();
 
     private ImmutableDictionary<Uuid, Destination> ById { get; init; } = ImmutableDictionary<Uuid, Destination>.Empty;
@@ -26,6 +31,9 @@ internal sealed record RoutingTable
         ImmutableDictionary<(string, string, bool), Destination>.Empty;
 
     private ImmutableDictionary<Uuid, Ways> WaysFrom { get; init; } = ImmutableDictionary<Uuid, Ways>.Empty;
+
+    /// <summary>What the keys of a message cost its sender, beside the <see cref="RoutingWork"/> in exchanges.</summary>
+    public static long ChargedStepsOf(List<string> keys) => Math.Max(0L, keys.Count - FreeKeysMax) * KeySteps;
 
     /// <summary>Adds or replaces a queue or an exchange. Call it again when the policy of an exchange has changed.</summary>
     /// <param name="bindings">Those that begin at it. They count only if it is new.</param>

@@ -59,6 +59,18 @@ public sealed class AmqpShareTests : IDisposable
         });
 
     [Fact]
+    public void Many_keys_for_the_default_exchange_slow_their_sender() =>
+        Run(async () =>
+        {
+            var channel = await _broker.OpenAmqpAsync(Shop);
+            var headers = new Table { ["CC"] = Enumerable.Range(0, 5_000).Select(index => $"n{index}").ToArray<object>() };
+            var startedAt = _broker.World.Now;
+            for (var i = 0; i < 6; i++)
+                await channel.PublishAsync("", "nowhere", "", new() { ["headers"] = headers });
+            Assert.InRange((_broker.World.Now - startedAt).TotalSeconds, 0.5, 2);
+        });
+
+    [Fact]
     public void The_channels_of_one_user_leave_room_for_others() =>
         Run(async () =>
         {
@@ -107,7 +119,10 @@ public sealed class AmqpShareTests : IDisposable
         {
             using var kafka = await _broker.ConnectAsync();
             await kafka.LogInAsync("admin");
-            await kafka.AddAclsAsync(Allow(AclOperation.All, Resource.Topic("*"), "shop"));
+            await kafka.AddAclsAsync(
+                Allow(AclOperation.All, Resource.Topic("*"), "shop"),
+                Allow(AclOperation.All, new(ResourceType.Group, "*"), "shop")
+            );
             await scenario();
         });
     }
