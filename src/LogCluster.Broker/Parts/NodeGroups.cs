@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -34,6 +35,10 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     public GroupMonitor Monitor { get; }
 
     public NodeConfig Config => _node.Live.Current;
+
+    public MemoryBudget Memory => _node.Runtime.Budgets.Groups;
+
+    public void OnMemoryShort(string groupId) => _node.Runtime.Limits.ReportGroupMemory(groupId);
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {

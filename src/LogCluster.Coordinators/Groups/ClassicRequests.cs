@@ -23,6 +23,7 @@ internal static class ClassicRequests
             decision.Apply([.. group.Tombstones(), GroupRecords.Group(new ClassicGroup(group.Id), decision.WallClockMs, _ => default)]);
         var joined = Joins.Decide(decision.Table.AddClassic(join.GroupId), join, decision);
         decision.Table.RemoveIfUnused(join.GroupId);
+        decision.Table.Measure(join.GroupId);
         return joined;
     }
 

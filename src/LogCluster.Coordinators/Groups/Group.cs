@@ -60,6 +60,9 @@ internal abstract class Group(string id)
 
     public abstract IEnumerable<MemberSummary> Summarize(MetadataImage image);
 
+    /// <summary>An estimate of the memory of its members and their assignments.</summary>
+    public abstract long MeasureBytes();
+
     /// <summary>The records that delete the group but not its offsets, in the order in which Kafka accepts them.</summary>
     public abstract IEnumerable<StateRecord> Tombstones();
 

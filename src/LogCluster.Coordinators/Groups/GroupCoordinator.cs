@@ -23,7 +23,16 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// <summary>Kafka's group coordinators write this base sequence, although their batches have no producer id.</summary>
     private const int BaseSequence = 0;
 
-    private readonly CoordinatorShards<GroupStateMachine> _shards = new(context, log => Open(log, settings, context, time));
+    /// <summary>
+    /// Stands in for what a member of a consumer, streams or share group adds. It may be more, up to the size of a record.
+    /// </summary>
+    private const int MemberBytes = 2_000;
+
+    private readonly CoordinatorShards<GroupStateMachine> _shards = new(
+        context,
+        log => Open(log, settings, context, time),
+        machine => machine.Table.Charges?.Clear()
+    );
 
     public int PartitionCount
     {
@@ -101,6 +110,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             request.GroupId,
             machine =>
                 HasRoomForGroup(machine, join.GroupId)
+                && HasMemory(machine, join.GroupId, Joins.AddedBytesOf(join, machine.Table.Find(join.GroupId)?.Group), requester)
                     ? machine.Decide(join.GroupId, (group, decision) => ClassicRequests.Join(group, join, decision), requester)
                     : JoinReplies.Rejected(join.MemberId, ErrorCode.PolicyViolation),
             error => JoinReplies.Rejected(join.MemberId, error),
@@ -113,9 +123,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         if (request.GroupId.Length == 0)
             return new SyncGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         var sync = SyncCommand.From(request);
+        var assignedBytes = 2 * sync.Assignments.Values.Sum(assignment => (long)assignment.Length);
         return await _shards.RunAsync(
             sync.GroupId,
-            machine => machine.Decide(sync.GroupId, (group, decision) => ClassicRequests.Sync(group, sync, decision)),
+            machine =>
+                machine.Table.Find(sync.GroupId) is null || HasMemory(machine, sync.GroupId, assignedBytes, requester: null)
+                    ? machine.Decide(sync.GroupId, (group, decision) => ClassicRequests.Sync(group, sync, decision))
+                    : new SyncGroupResponse { ErrorCode = ErrorCode.PolicyViolation },
             // The Java consumer throws on COORDINATOR_LOAD_IN_PROGRESS here. A load loses the rebalance anyway.
             error => new SyncGroupResponse
             {
@@ -159,7 +173,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
                     machine,
                     request.GroupId,
                     request.Topics.SelectMany(topic => topic.Partitions, (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex))
-                )
+                ) && HasMemory(machine, request.GroupId, AddedBytesOf(request, machine.Table.Find(request.GroupId)?.Offsets), requester)
                     ? machine.CommitOffsets(request, version, requester)
                     : OffsetCommits.Rejected(request, ErrorCode.PolicyViolation),
             error => OffsetCommits.Rejected(request, error == ErrorCode.RecordListTooLarge ? ErrorCode.InvalidCommitOffsetSize : error),
@@ -187,13 +201,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             topic => topic.Partitions,
             (topic, one) => new TopicPartition(topic.Name, one.PartitionIndex)
         );
+        var bytes = request.Topics.SelectMany(topic => topic.Partitions).Sum(one => CommittedOffset.BytesOf(one.CommittedMetadata));
         return _shards.RunAsync(
             _shards.PartitionOf(request.GroupId),
             (machine, log) =>
                 machine.CommitOffsets(
                     request,
                     version,
-                    HasRoomForOffsets(machine, request.GroupId, partitions)
+                    HasRoomForOffsets(machine, request.GroupId, partitions) && HasMemory(machine, request.GroupId, bytes, requester: null)
                         ? log.Transactions?.Verify(request.ProducerId, request.ProducerEpoch, verified) ?? ErrorCode.None
                         : ErrorCode.PolicyViolation,
                     topicIdOf
@@ -336,17 +351,20 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     /// heartbeats keep their sessions then.
     /// </summary>
     /// <param name="creates">The command may create the group, so the limit of its tenant applies: POLICY_VIOLATION.</param>
+    /// <param name="grows">The command may make a member larger. Like a creation it needs memory, or gets the same error.</param>
     internal Task<T> RunAsync<T>(
         string groupId,
         Func<Group?, GroupDecisionBuilder, T> command,
         Func<ErrorCode, T> reject,
         Requester? requester = null,
-        bool creates = false
+        bool creates = false,
+        bool grows = false
     ) =>
         _shards.RunAsync<T>(
             groupId,
             machine =>
-                !creates || HasRoomForGroup(machine, groupId)
+                (!creates || HasRoomForGroup(machine, groupId))
+                && (!(creates || grows) || HasMemory(machine, groupId, MemberBytes, requester))
                     ? machine.Decide(groupId, (group, decision) => decision.Reply(command(group, decision)), requester)
                     : reject(ErrorCode.PolicyViolation),
             reject,
@@ -356,6 +374,32 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     private bool HasRoomForGroup(GroupStateMachine machine, string groupId) =>
         machine.Table.Find(groupId) is not null || _shards.HasRoom(groupId, LimitKeys.Groups, count: 1, other => other.Table.GroupCounts);
+
+    private bool HasMemory(GroupStateMachine machine, string groupId, long addedBytes, Requester? requester)
+    {
+        if (machine.Table.Charges?.Admit(groupId, addedBytes, requester?.Caller.Principal) != false)
+            return true;
+        context.OnMemoryShort(groupId);
+        return false;
+    }
+
+    /// <summary>An offset that shrinks does not count, or naming it many times would hide the others.</summary>
+    private static long AddedBytesOf(OffsetCommitRequest request, OffsetTable? offsets)
+    {
+        var bytes = 0L;
+        foreach (var topic in request.Topics)
+        {
+            foreach (var one in topic.Partitions)
+            {
+                var formerBytes = offsets?.Find(topic.Name, one.PartitionIndex) is { } former
+                    ? CommittedOffset.BytesOf(former.Metadata)
+                    : 0;
+                bytes += Math.Max(0, CommittedOffset.BytesOf(one.CommittedMetadata) - formerBytes);
+            }
+        }
+
+        return bytes;
+    }
 
     /// <summary>A commit that only moves existing offsets always has room.</summary>
     private bool HasRoomForOffsets(GroupStateMachine machine, string groupId, IEnumerable<TopicPartition> partitions)

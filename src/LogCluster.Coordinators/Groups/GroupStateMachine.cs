@@ -14,7 +14,7 @@ namespace LogCluster.Coordinators.Groups;
 /// <param name="shard">The partition.</param>
 internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGroupContext context) : IStateMachine
 {
-    private readonly GroupTable _table = new();
+    private readonly GroupTable _table = new(context.Memory);
     private ICommandHost? _host;
 
     /// <summary>The groups' runtime on the leader; null until this node leads.</summary>

@@ -5,6 +5,7 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.Groups.Streams;
 using LogCluster.Coordinators.Shards;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.GroupRecords;
 using LogCluster.StateMachines;
@@ -18,7 +19,10 @@ internal sealed class GroupTable
 {
     private readonly SortedDictionary<string, GroupEntry> _groups = new(StringComparer.Ordinal);
 
-    public GroupTable() => Pending = new(OffsetCounts);
+    /// <param name="memory">Null counts nothing.</param>
+    public GroupTable(MemoryBudget? memory) => (Pending, Charges) = (new(CountPending), memory is null ? null : new(memory));
+
+    public GroupCharges? Charges { get; }
 
     public TenantCounts GroupCounts { get; } = new();
 
@@ -47,8 +51,18 @@ internal sealed class GroupTable
             Forget(groupId);
     }
 
+    /// <summary>Counts the members of a group again. Records do that by themselves, but a classic join writes none.</summary>
+    public void Measure(string groupId)
+    {
+        if (Charges is null || Find(groupId) is not { } entry)
+            return;
+        entry.GroupBytes = entry.Group?.MeasureBytes() ?? 0;
+        Charge(entry);
+    }
+
     public void Clear()
     {
+        Charges?.Clear();
         _groups.Clear();
         GroupCounts.Clear();
         OffsetCounts.Clear();
@@ -88,6 +102,7 @@ internal sealed class GroupTable
                 break;
             case GroupMetadataKey group:
                 ApplyGroup(group.Group, (GroupMetadataValue?)value, record);
+                Measure(group.Group);
                 break;
             case var _ when ConsumerRecords.GroupIdOf(key) is { } groupId:
                 ApplyModern(groupId, static id => new ConsumerGroup(id), key, value, record);
@@ -113,6 +128,7 @@ internal sealed class GroupTable
             if (end.IsCommit && (entry.Offsets.Find(key.Topic, key.Partition)?.RecordOffset ?? -1) < offset.RecordOffset)
                 SetOffset(entry, key, offset);
             entry.CommitsEndOffset = end.Offset + 1;
+            Charge(entry);
             RemoveIfEmpty(entry);
         }
     }
@@ -136,6 +152,7 @@ internal sealed class GroupTable
             if (entry.Offsets.Remove(key.Topic, key.Partition))
                 OffsetCounts.Add(entry.Id, -1);
             Pending.Remove(key);
+            Charge(entry);
             RemoveIfEmpty(entry);
             return;
         }
@@ -147,7 +164,19 @@ internal sealed class GroupTable
             Pending.Add(record.TransactionalProducerId, key, offset);
         else
             SetOffset(entry, key, offset);
+        Charge(entry);
     }
+
+    /// <summary>Pending offsets count too, or one transaction could add any number.</summary>
+    private void CountPending(OffsetKey key, CommittedOffset offset, int sign)
+    {
+        OffsetCounts.Add(key.GroupId, sign);
+        var bytes = CommittedOffset.BytesOf(offset.Metadata) + (2L * (key.GroupId.Length + key.Topic.Length));
+        if (Find(key.GroupId) is { } entry)
+            entry.PendingBytes = Math.Max(0, entry.PendingBytes + (sign * bytes));
+    }
+
+    private void Charge(GroupEntry entry) => Charges?.Set(entry.Id, entry.SizeBytes);
 
     private void ApplyGroup(string groupId, GroupMetadataValue? value, AppliedRecord record)
     {
@@ -186,6 +215,9 @@ internal sealed class GroupTable
             Remove(group, record);
         else
             group.Apply(key, value);
+        if (Charges is not null)
+            group.CountRecord(record);
+        Measure(groupId);
     }
 
     /// <summary>Replaces a group of another type, such as the simple group that earlier offset records have created.</summary>
@@ -224,6 +256,7 @@ internal sealed class GroupTable
 
     private void Forget(string groupId)
     {
+        Charges?.Remove(groupId);
         if (_groups.Remove(groupId))
             GroupCounts.Add(groupId, -1);
     }
@@ -246,4 +279,15 @@ internal sealed class GroupEntry(string id)
 
     /// <summary>The offset after the last record of its committed offsets.</summary>
     public long CommitsEndOffset { get; set; }
+
+    /// <summary>The last result of <see cref="Group.MeasureBytes"/>.</summary>
+    public long GroupBytes { get; set; }
+
+    /// <summary>The memory of its offsets in open transactions.</summary>
+    public long PendingBytes { get; set; }
+
+    /// <summary>An estimate of its memory.</summary>
+    public long SizeBytes => EmptyBytesOf(Id) + GroupBytes + Offsets.SizeBytes + PendingBytes;
+
+    public static long EmptyBytesOf(string groupId) => 800 + (4L * groupId.Length);
 }

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Shards;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 
@@ -12,6 +13,12 @@ public interface IGroupContext : ICoordinatorContext
 
     /// <summary>The configuration in force, with its dynamic values.</summary>
     NodeConfig Config { get; }
+
+    /// <summary>The budget for the groups of all shards, with a spare one; see <see cref="GroupCharges"/>. Null for no limit.</summary>
+    MemoryBudget? Memory => null;
+
+    /// <summary>That budget has refused a request.</summary>
+    void OnMemoryShort(string groupId) { }
 
     void OnRebalanced(GroupRebalance rebalance) { }
 

@@ -11,7 +11,8 @@ namespace LogCluster.Coordinators.Shards;
 /// returns Kafka's error code if that fails. Thread-safe.
 /// </summary>
 /// <param name="open">Creates the state machine of a partition and its host.</param>
-public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open)
+/// <param name="close">Called when the loop of a machine has ended.</param>
+public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open, Action<TMachine>? close = null)
     where TMachine : class, IStateMachine
 {
     private readonly Lock _lock = new();
@@ -187,7 +188,7 @@ public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Fun
     private void StopLater(Shard<TMachine> shard)
     {
         _stopping.RemoveAll(task => task.IsCompleted);
-        _stopping.Add(shard.StopAsync());
+        _stopping.Add(shard.StopAsync(close));
     }
 }
 
@@ -204,9 +205,10 @@ public sealed class Shard<TMachine>(IReplicatedLog log, StateMachineHost<TMachin
     public void Start() => _loop = Host.Start();
 
     /// <summary>Completes when the loop has ended.</summary>
-    public async Task StopAsync()
+    public async Task StopAsync(Action<TMachine>? close)
     {
         _ = Host.StopAsync();
         await _loop;
+        close?.Invoke(Host.Machine);
     }
 }

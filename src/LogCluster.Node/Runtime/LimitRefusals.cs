@@ -15,6 +15,16 @@ public sealed partial class LimitRefusals(ILogger logger, Counter<long>? refusal
         LogLimitReached(logger, limit.Refusal.Message!);
     }
 
+    /// <summary>The budget for groups has refused a request.</summary>
+    public void ReportGroupMemory(string groupId) => LogGroupMemoryShort(logger, Excerpt.Of(groupId));
+
+    [LoggerMessage(
+        EventId = EventIds.GroupMemoryShort,
+        Level = LogLevel.Warning,
+        Message = "Refused a request for group {Group}, because its user has used up its share of the memory for groups"
+    )]
+    private static partial void LogGroupMemoryShort(ILogger logger, string group);
+
     [LoggerMessage(
         EventId = EventIds.LimitReached,
         Level = LogLevel.Warning,

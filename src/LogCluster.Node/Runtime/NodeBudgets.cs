@@ -64,6 +64,9 @@ public sealed record NodeBudgets(
     /// <summary>For what was downloaded from the bucket. When it is used up, readers of old records take turns.</summary>
     public required MemoryBudget Downloads { get; init; }
 
+    /// <summary>For groups, their members and their offsets. When it is used up, clients get no new groups.</summary>
+    public required MemoryBudget Groups { get; init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -83,6 +86,8 @@ public sealed record NodeBudgets(
             AmqpTemporary,
             AmqpObjects,
             Downloads,
+            Groups,
+            Groups.Spare!,
         ];
 
     public static NodeBudgets From(NodeConfig config, long memoryBytes)
@@ -111,6 +116,7 @@ public sealed record NodeBudgets(
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             Downloads = new("downloads from the bucket", Math.Min(ResponseBytesMax, memoryBytes / 8)),
+            Groups = new("groups", memoryBytes / 4) { Spare = new("growth of groups", memoryBytes / 16) },
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),
         };

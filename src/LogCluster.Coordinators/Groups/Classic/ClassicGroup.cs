@@ -292,6 +292,16 @@ internal sealed class ClassicGroup(string id) : Group(id)
             [.. assignment?.Partitions() ?? []]
         );
 
+    public override long MeasureBytes()
+    {
+        // The id of a pending member may begin with a long client id.
+        const long PendingMemberBytes = 2_500;
+        const long TopicBytes = 80;
+        return Members.Sum(static member => member.SizeBytes)
+            + (PendingMemberCount * PendingMemberBytes)
+            + ((SubscribedTopics?.Count ?? 0) * TopicBytes);
+    }
+
     public override IEnumerable<StateRecord> Tombstones() => [GroupRecords.GroupTombstone(Id)];
 
     protected override bool HasRevokedAll(GroupDecisionBuilder decision) => Holds.HasRevokedAll(this, decision.Timers.ElapsedMs);

@@ -45,6 +45,12 @@ internal sealed class ClassicMember
     /// <summary>A member with a pending request counts as alive. A new member does not, because its client may be gone.</summary>
     public bool IsExcusedFromHeartbeat => !IsNew && (PendingJoin is not null || PendingSync is not null);
 
+    /// <summary>An estimate of its memory. The assignment keeps the group's record alive, which has the metadata again.</summary>
+    public long SizeBytes =>
+        500
+        + (2L * (Id.Length + (InstanceId?.Length ?? 0) + ClientId.Length + ProtocolType.Length + Assignment.Length))
+        + Protocols.Sum(static protocol => 60 + (2L * (protocol.Name.Length + protocol.Metadata.Length)));
+
     /// <summary>Returns a copy of the member with another id and without pending requests.</summary>
     public ClassicMember WithId(string id) =>
         new()

@@ -27,6 +27,16 @@ internal static class Joins
         return join.IsNewMember ? JoinNew(group, join, decision) : JoinKnown(group, join, decision);
     }
 
+    /// <summary>The memory that a join adds to its group, if it succeeds.</summary>
+    public static long AddedBytesOf(JoinCommand join, Group? group)
+    {
+        var classic = group as ClassicGroup;
+        var former = classic?.Find((join.InstanceId is { } instanceId ? classic.FindStatic(instanceId) : null) ?? join.MemberId);
+        var member = NewMember(join, former?.Id ?? join.NewMemberId);
+        member.Assignment = former?.Assignment ?? default;
+        return member.SizeBytes - (former?.SizeBytes ?? 0);
+    }
+
     /// <summary>
     /// During a rebalance only members that have joined again count. If the limit was lowered, the last ones to rejoin are rejected.
     /// </summary>

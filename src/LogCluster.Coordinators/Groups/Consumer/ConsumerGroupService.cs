@@ -41,7 +41,8 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
             (group, decision) => ConsumerHeartbeats.Decide(group, heartbeat, decision),
             error => new() { ErrorCode = error },
             requester,
-            creates: request.MemberEpoch == ModernMember.JoinEpoch
+            creates: request.MemberEpoch == ModernMember.JoinEpoch,
+            grows: request.MemberEpoch > 0 && request is not { SubscribedTopicNames: null, SubscribedTopicRegex: null, RackId: null }
         );
     }
 

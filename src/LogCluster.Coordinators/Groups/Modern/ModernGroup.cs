@@ -16,6 +16,10 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// <summary>A new group has an empty target assignment in this epoch, so a member always gets an epoch above 0.</summary>
     public const int InitialEpoch = 1;
 
+    /// <summary>The memory for each of its current records, by their keys.</summary>
+    private readonly Dictionary<string, long> _recordBytes = new(StringComparer.Ordinal);
+    private long _sizeBytes;
+
     public int Epoch { get; protected set; } = InitialEpoch;
 
     /// <summary>The hash of the subscribed topics as they were in <see cref="Epoch"/>.</summary>
@@ -47,6 +51,19 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// </summary>
     public override long? RetentionStartMs(CommittedOffset offset) =>
         IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
+
+    /// <summary>All that such a group keeps is in its records, so their sizes give its memory, whatever its kind.</summary>
+    public void CountRecord(in AppliedRecord record)
+    {
+        const int OverheadBytes = 300;
+        const int DecodedFactor = 4;
+        var key = Convert.ToBase64String(record.Key!.Value.Span);
+        _sizeBytes -= _recordBytes.Remove(key, out var formerBytes) ? formerBytes : 0;
+        if (record.Value is { } value)
+            _sizeBytes += _recordBytes[key] = OverheadBytes + (DecodedFactor * ((long)key.Length + value.Length));
+    }
+
+    public override long MeasureBytes() => _sizeBytes;
 
     public override void Delete(long wallClockMs) => Activity.End();
 

@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Shards;
 using LogCluster.Core;
 using LogCluster.Protocol.GroupRecords;
 
@@ -41,6 +40,9 @@ internal sealed record CommittedOffset(
             ReplacedUnderHold = value.ReplacedUnderHold < 0 ? null : value.ReplacedUnderHold,
         };
 
+    /// <summary>An estimate of the memory of an offset with this metadata.</summary>
+    public static long BytesOf(string? metadata) => 120 + (2L * (metadata?.Length ?? 0));
+
     public bool BelongsToOtherTopic(Uuid topicId) => !TopicId.IsZero && !topicId.IsZero && TopicId != topicId;
 
     /// <summary>True when the retention time has passed (KIP-211). <paramref name="sinceMs"/> is when it started.</summary>
@@ -55,6 +57,9 @@ internal sealed class OffsetTable
     private readonly SortedList<string, SortedList<int, CommittedOffset>> _byTopic = new(0, StringComparer.Ordinal);
 
     public bool IsEmpty => _byTopic.Count == 0;
+
+    /// <summary>An estimate of its memory.</summary>
+    public long SizeBytes { get; private set; }
 
     public IEnumerable<string> Topics => _byTopic.Keys;
 
@@ -73,26 +78,35 @@ internal sealed class OffsetTable
     public bool Set(string topic, int partition, CommittedOffset offset)
     {
         if (!_byTopic.TryGetValue(topic, out var partitions))
+        {
             _byTopic.Add(topic, partitions = new SortedList<int, CommittedOffset>(0));
-        var count = partitions.Count;
+            SizeBytes += BytesOfTopic(topic);
+        }
+
+        var former = partitions.GetValueOrDefault(partition);
         partitions[partition] = offset;
-        return partitions.Count > count;
+        SizeBytes += CommittedOffset.BytesOf(offset.Metadata) - (former is null ? 0 : CommittedOffset.BytesOf(former.Metadata));
+        return former is null;
     }
 
     /// <summary>False if the partition had no offset.</summary>
     public bool Remove(string topic, int partition)
     {
-        if (!_byTopic.TryGetValue(topic, out var partitions) || !partitions.Remove(partition))
+        if (!_byTopic.TryGetValue(topic, out var partitions) || !partitions.TryGetValue(partition, out var former))
             return false;
+        partitions.Remove(partition);
+        SizeBytes -= CommittedOffset.BytesOf(former.Metadata) + (partitions.Count == 0 ? BytesOfTopic(topic) : 0);
         if (partitions.Count == 0)
             _byTopic.Remove(topic);
         return true;
     }
+
+    private static long BytesOfTopic(string topic) => 150 + (2L * topic.Length);
 }
 
 /// <summary>Offsets committed in transactions that are still open, by producer (KIP-98).</summary>
-/// <param name="counts">Pending offsets count in a limit too, or one transaction could add any number.</param>
-internal sealed class PendingOffsets(TenantCounts counts)
+/// <param name="count">Called with 1 for each offset that comes, and with -1 for each that goes.</param>
+internal sealed class PendingOffsets(Action<OffsetKey, CommittedOffset, int> count)
 {
     private readonly SortedDictionary<long, SortedDictionary<OffsetKey, CommittedOffset>> _byProducer = [];
 
@@ -100,8 +114,9 @@ internal sealed class PendingOffsets(TenantCounts counts)
     {
         if (!_byProducer.TryGetValue(producerId, out var offsets))
             _byProducer.Add(producerId, offsets = []);
-        if (!offsets.ContainsKey(key))
-            counts.Add(key.GroupId, 1);
+        if (offsets.TryGetValue(key, out var former))
+            count(key, former, -1);
+        count(key, offset, 1);
         offsets[key] = offset;
     }
 
@@ -126,8 +141,8 @@ internal sealed class PendingOffsets(TenantCounts counts)
     {
         foreach (var offsets in _byProducer.Values)
         {
-            if (offsets.Remove(key))
-                counts.Add(key.GroupId, -1);
+            if (offsets.Remove(key, out var offset))
+                count(key, offset, -1);
         }
     }
 
@@ -136,8 +151,8 @@ internal sealed class PendingOffsets(TenantCounts counts)
     {
         if (!_byProducer.Remove(producerId, out var offsets))
             return [];
-        foreach (var key in offsets.Keys)
-            counts.Add(key.GroupId, -1);
+        foreach (var (key, offset) in offsets)
+            count(key, offset, -1);
         return offsets;
     }
 

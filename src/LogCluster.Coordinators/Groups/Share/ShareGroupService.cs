@@ -30,7 +30,8 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             (group, decision) => ShareHeartbeats.Decide(group, request, client, decision),
             error => (new() { ErrorCode = error }, null),
             requester,
-            creates: request.MemberEpoch == ModernMember.JoinEpoch
+            creates: request.MemberEpoch == ModernMember.JoinEpoch,
+            grows: request.MemberEpoch > 0 && request is not { SubscribedTopicNames: null, RackId: null }
         );
         return response
             ?? await CompleteAsync(

@@ -30,7 +30,8 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
             (group, decision) => StreamsHeartbeats.Decide(group, heartbeat, decision),
             error => StreamsHeartbeats.Rejected(new(error, null)),
             requester,
-            creates: request.MemberEpoch == ModernMember.JoinEpoch
+            creates: request.MemberEpoch == ModernMember.JoinEpoch,
+            grows: request.MemberEpoch > 0 && request is not { ProcessId: null, UserEndpoint: null, ClientTags: null, RackId: null }
         );
     }
 
