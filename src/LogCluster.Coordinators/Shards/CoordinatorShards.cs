@@ -12,7 +12,11 @@ namespace LogCluster.Coordinators.Shards;
 /// </summary>
 /// <param name="open">Creates the state machine of a partition and its host.</param>
 /// <param name="close">Called when the loop of a machine has ended.</param>
-public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Func<IReplicatedLog, StateMachineHost<TMachine>> open, Action<TMachine>? close = null)
+public sealed class CoordinatorShards<TMachine>(
+    ICoordinatorContext context,
+    Func<IReplicatedLog, StateMachineHost<TMachine>> open,
+    Action<TMachine>? close = null
+)
     where TMachine : class, IStateMachine
 {
     private readonly Lock _lock = new();
@@ -156,15 +160,19 @@ public sealed class CoordinatorShards<TMachine>(ICoordinatorContext context, Fun
     /// <param name="countsOf">Runs on the caller's thread, for the machines of all shards.</param>
     internal bool HasRoom(string name, string key, int count, Func<TMachine, TenantCounts> countsOf)
     {
-        if (
-            count == 0
-            || context.LimitFor(name, key) is not { } limit
-            || All.Sum(shard => countsOf(shard.Host.Machine).Of(limit.Tenant)) + count <= limit.CountMax
-        )
+        if (FindExceeded(name, key, count, countsOf) is not { } limit)
             return true;
         context.OnLimitReached(limit);
         return false;
     }
+
+    /// <summary>The limit for which <see cref="HasRoom"/> would refuse; null if there is room.</summary>
+    internal TenantLimit? FindExceeded(string name, string key, int count, Func<TMachine, TenantCounts> countsOf) =>
+        count > 0
+        && context.LimitFor(name, key) is { } limit
+        && All.Sum(shard => countsOf(shard.Host.Machine).Of(limit.Tenant)) + count > limit.CountMax
+            ? limit
+            : null;
 
     private ErrorCode NotLeading(int partition) =>
         context.IsAssigned(partition) ? ErrorCode.CoordinatorLoadInProgress : ErrorCode.NotCoordinator;

@@ -93,11 +93,17 @@ public sealed class TransactionCoordinator : ICoordinator
             };
     }
 
-    private Decision<ProducerGrant> Init(TransactionStateMachine machine, ProducerInit init) =>
-        machine.Table.Find(init.TransactionalId) is not null
-        || _shards.HasRoom(init.TransactionalId, LimitKeys.TransactionalIds, count: 1, other => other.Table.Counts)
-            ? machine.InitProducer(init)
-            : ProducerGrant.Rejected(ErrorCode.PolicyViolation);
+    private Decision<ProducerGrant> Init(TransactionStateMachine machine, ProducerInit init)
+    {
+        var id = init.TransactionalId;
+        var count = machine.Table.Find(id) is null ? TransactionTable.WeightOf(id) : 0;
+        if (_shards.FindExceeded(id, LimitKeys.TransactionalIds, count, other => other.Table.Counts) is not { } limit)
+            return machine.InitProducer(init);
+        if (machine.InitInPlaceOfIdle(init, Tenants.PrefixOf(limit.Tenant)) is { } decision)
+            return decision;
+        _context.OnLimitReached(limit);
+        return ProducerGrant.Rejected(ErrorCode.PolicyViolation);
+    }
 
     /// <summary>Adds partitions to the open transaction of a producer, or begins one.</summary>
     /// <param name="hasOwnEpoch">The producer adds partitions by producing to them (KIP-890).</param>

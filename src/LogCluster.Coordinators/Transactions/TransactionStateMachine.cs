@@ -20,6 +20,9 @@ internal sealed class TransactionStateMachine(
     Action<PendingMarkers> sendMarkers
 ) : IStateMachine
 {
+    /// <summary>An id that was used within this time never makes room for another.</summary>
+    private const int IdleMsMin = 3_600_000;
+
     private static int ChangesPerTurnMax => Knob.Of(200);
 
     /// <summary>A quarter of the smallest segment. The host refuses a decision that does not fit into a segment.</summary>
@@ -108,6 +111,26 @@ internal sealed class TransactionStateMachine(
             ProducerInits.Next(current, isExhausted ? init.FreshProducerId : null, init.TimeoutMs, WallClockMs),
             ProducerGrant.OfNext
         );
+    }
+
+    /// <summary>Starts a new id in place of the longest idle one with this prefix, which so expires early. Null if none is idle.</summary>
+    public Decision<ProducerGrant>? InitInPlaceOfIdle(ProducerInit init, string prefix)
+    {
+        var (wallClockMs, weight) = (WallClockMs, TransactionTable.WeightOf(init.TransactionalId));
+        var idle = Table
+            .All.Select(entry => entry.Transaction)
+            .Where(other => other.Id.StartsWith(prefix, StringComparison.Ordinal) && TransactionTable.WeightOf(other.Id) >= weight)
+            .Where(other => IsIdle(other, wallClockMs, IdleMsMin))
+            .MinBy(other => other.UpdatedMs);
+        if (idle is null)
+            return null;
+        var decision = InitProducer(init);
+        return decision.Records.Count == 0
+            ? decision
+            : decision with
+            {
+                Records = [TransactionRecords.Tombstone(idle.Id), .. decision.Records],
+            };
     }
 
     /// <summary>Adds partitions to the transaction, which begins with the first.</summary>
@@ -238,13 +261,13 @@ internal sealed class TransactionStateMachine(
 
     private Decision<NoReply> RemoveExpired()
     {
-        var (expired, hasMore) = SelectForTurn(entry =>
-            entry.Transaction is { IsEnding: false, State: not TransactionState.Ongoing }
-            && WallClockMs - entry.Transaction.UpdatedMs >= settings.IdExpirationMs
-        );
+        var (expired, hasMore) = SelectForTurn(entry => IsIdle(entry.Transaction, WallClockMs, settings.IdExpirationMs));
         Timers.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
     }
+
+    private static bool IsIdle(Transaction transaction, long wallClockMs, long forMs) =>
+        transaction is { IsEnding: false, State: not TransactionState.Ongoing } && wallClockMs - transaction.UpdatedMs >= forMs;
 
     /// <summary>Selects as many due transactions as fit into the batch of one turn. The first one may have any size.</summary>
     private (List<TransactionEntry> Selected, bool HasMore) SelectForTurn(Func<TransactionEntry, bool> isDue)

@@ -19,6 +19,9 @@ internal sealed class TransactionTable
 
     public TenantCounts Counts { get; } = new();
 
+    /// <summary>How often an id counts in the limit of its tenant. A long one takes the memory of several.</summary>
+    public static int WeightOf(string id) => 1 + (id.Length / 256);
+
     public TransactionEntry? Find(string id) => _entries.GetValueOrDefault(id);
 
     public void Clear()
@@ -38,7 +41,7 @@ internal sealed class TransactionTable
         if (transaction is null)
         {
             if (_entries.Remove(id))
-                Counts.Add(id, -1);
+                Counts.Add(id, -WeightOf(id));
             RemovalEndOffset = record.Offset + 1;
             return;
         }
@@ -46,7 +49,7 @@ internal sealed class TransactionTable
         if (!_entries.TryGetValue(id, out var entry))
         {
             _entries.Add(id, entry = new TransactionEntry(transaction));
-            Counts.Add(id, 1);
+            Counts.Add(id, WeightOf(id));
         }
 
         entry.Apply(transaction, record.Offset + 1);

@@ -125,6 +125,22 @@ public sealed class TenantLimitTests
             await client.InitAsync("shop.a");
         });
 
+    [Fact]
+    public void The_longest_idle_transactional_id_gives_way_after_an_hour() => Run(LimitKeys.TransactionalIds, async (client, broker) =>
+        {
+            foreach (var id in (string[])["bank.a", "shop.b", "shop.a"])
+            {
+                await client.InitAsync(id);
+                await broker.Delay(TimeSpan.FromSeconds(1));
+            }
+
+            Assert.Equal(Refused, (await client.CallAsync(TransactionRequests.Init("shop.c"), 5)).ErrorCode);
+            broker.Machine.ClockSkew += TimeSpan.FromHours(1);
+            await client.InitAsync("shop.c");
+            var listed = await client.CallAsync(new ListTransactionsRequest(), 0);
+            Assert.Equal(["bank.a", "shop.a", "shop.c"], listed.TransactionStates.Select(state => state.TransactionalId));
+        });
+
     private static async Task<ErrorCode> CommitAsync(TestConnection client, string group, params int[] partitions) =>
         (await client.CallAsync(Commit(group, 9, "t", Uuid.Zero, Array.ConvertAll(partitions, index => (index, 1L))), 9))
             .Topics[0]
@@ -134,7 +150,12 @@ public sealed class TenantLimitTests
     private static void Run(string key, Func<TestConnection, TestBroker, Task> scenario)
     {
         using var meters = new NodeMeters();
-        using var broker = new TestBroker(meters, AmqpNodes.Listener, ("amqp.virtual.hosts", "/,shop"));
+        using var broker = new TestBroker(
+            meters,
+            AmqpNodes.Listener,
+            ("amqp.virtual.hosts", "/,shop"),
+            ("transaction.state.log.num.partitions", "1")
+        );
         broker.Run(async client =>
         {
             Assert.Null((await client.CallAsync(AclRequests.QuotaOfUser("shop", key, 2), 1)).Entries[0].ErrorMessage);

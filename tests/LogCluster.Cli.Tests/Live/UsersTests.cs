@@ -61,7 +61,7 @@ public sealed class UsersTests
         (await logctl.RunAsync("tenants create bank --generate")).Failed(1, "is not free");
         (await logctl.RunAsync("quotas set user/* client-id/app --mutations 0.5")).Succeeded();
         Assert.Matches(
-            @"^shop,shop\.,\W*group_limit=5\W+partition_limit=1000\W+producer_byte_rate=2000000\W+producer_limit=20000\W+transactional_id",
+            @"^shop,shop\.,\W*group_limit=5\W+partition_limit=1000\W+producer_byte_rate=2000000\W+producer_limit=200000\W+transactional_id",
             Assert.Single((await logctl.RunAsync("tenants list -o csv")).Lines[1..])
         );
         (await logctl.RunAsync("quotas set user/* --max-groups 5")).Failed(1, "is for a tenant");

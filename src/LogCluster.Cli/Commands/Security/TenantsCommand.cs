@@ -17,14 +17,16 @@ internal static class TenantsCommand
 {
     private static readonly ResourceType[] Owned = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
 
-    /// <summary>A node of 1 GiB can hold all these for a few tenants.</summary>
+    /// <summary>
+    /// A node of 1 GiB can hold all these for a few tenants: a producer takes 270 bytes, and a transactional id about 600.
+    /// </summary>
     private static readonly (string Key, double? Rate)[] DefaultLimits =
     [
         (LimitKeys.Partitions, 1_000),
         (LimitKeys.Groups, 1_000),
         (LimitKeys.Offsets, 20_000),
-        (LimitKeys.Producers, 20_000),
-        (LimitKeys.TransactionalIds, 1_000),
+        (LimitKeys.Producers, 200_000),
+        (LimitKeys.TransactionalIds, 50_000),
     ];
 
     public static LogctlCommand Create(CommonOptions common) =>
