@@ -1,3 +1,4 @@
+using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
@@ -43,6 +44,11 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             // A default user that somebody has deleted must not come back.
             if (User is not null && !call.Users.Exists(User.Name) && !(User.IsImplied ? HasUsers(call) : hadUsers))
                 await AddAsync(call, User);
+            // A file may name guest on purpose. Otherwise it stems from a start without this user, who was meant to replace it.
+            if (User is not (null or { Name: Handshake.Guest, Password: Handshake.Guest }) && Definitions is [] && AdmitsGuest(call))
+                throw AmqpException.Precondition(
+                    "an earlier start has created guest, who would still get in; use a new volume, or replace guest through the API first"
+                );
         }
         catch (AmqpException e) when (ManagementResponse.Of(e).Status < 500)
         {
@@ -56,6 +62,8 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 
     private static bool HasUsers(ApiCall call) =>
         call.Users.Names.Any(user => call.Users.HashOf(user) is not null || call.Users.GrantsOf(user) is [_, ..]);
+
+    private static bool AdmitsGuest(ApiCall call) => RabbitHashes.Fits(call.Users.HashOf(Handshake.Guest) ?? [], Handshake.Guest);
 
     private static void RequireLogins(ApiCall call, DefaultUser user)
     {

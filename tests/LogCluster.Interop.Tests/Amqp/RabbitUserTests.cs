@@ -118,6 +118,18 @@ public sealed class RabbitUserTests : IDisposable
     }
 
     [Fact]
+    public async Task The_guest_of_an_earlier_start_does_not_outlast_a_default_user_unnoticed()
+    {
+        await File.WriteAllTextAsync(_file, "default_user = guest");
+        await using var node = await AmqpNodes.StartWithVariablesAsync($"RABBITMQ_CONFIG_FILE={_file}");
+        await node.Nodes[0].TerminateAsync();
+        await File.WriteAllTextAsync(_file, "default_user = app");
+        await Assert.ThrowsAnyAsync<Exception>(node.Nodes[0].Launch);
+        Assert.Equal(1, await node.Nodes[0].EndAsync());
+        Assert.Contains(node.Nodes[0].Lines, line => line.Contains("has created guest", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_tenant_has_its_virtual_host()
     {
         await using var node = await AmqpNodes.StartAsync(
