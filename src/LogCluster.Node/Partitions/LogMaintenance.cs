@@ -208,7 +208,7 @@ public sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.DeleteOldSegments(_time.WallClockMs());
+                    partition.DeleteOldSegments(_time.WallClockMs(), isShortOfSpace: true);
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
             _removals.Report(partition);

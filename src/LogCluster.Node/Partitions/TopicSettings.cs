@@ -18,7 +18,10 @@ public static class TopicSettings
         var topic = new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(named.Name)));
         // The leader of an exchange deletes old records itself, and counts delays from the append.
         var exchange = ExchangeSettings.Of(topic);
-        var compacts = exchange is null && topic.HasPolicy("compact");
+
+        // A new default of the brokers may say "compact". That must not cut a topic off from its segments in the bucket.
+        var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
+        var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -41,7 +44,7 @@ public static class TopicSettings
             FlushesInGroups = topic.FlushPolicy == "group",
             FileDeleteDelayMs = topic.FileDeleteDelayMs,
             ProducerIdExpirationMs = node.ProducerIdExpirationMs,
-            Tier = topic.RemoteStorageEnable && !compacts && exchange is null && BucketSettings.IsServed(node) ? TierOf(topic) : null,
+            Tier = isTiered ? TierOf(topic) : null,
         };
         var codec = CodecOf(topic.CompressionType);
         var validation = new BatchValidationOptions

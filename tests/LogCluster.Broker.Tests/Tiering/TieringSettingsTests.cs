@@ -120,6 +120,21 @@ public sealed class TieringSettingsTests
     }
 
     [Fact]
+    public void A_new_default_of_compaction_spares_a_tiered_topic()
+    {
+        using var cluster = Create(1);
+        cluster.Run(async () =>
+        {
+            await cluster.CreateTieredAsync();
+            await cluster.FillAsync(0, 20);
+            await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 16);
+            Assert.Equal(ErrorCode.None, await cluster.AlterAsync(ConfigResource.AllBrokers, ("log.cleanup.policy", "compact")));
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal(ValuesOf(0, 20), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
     public void A_restored_copy_writes_under_its_own_prefix_and_deletes_nothing_that_it_inherited()
     {
         using var cluster = Create(1);
