@@ -152,17 +152,17 @@ public sealed class S3Store(S3Address location) : IObjectStore
         }
         catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
         {
-            throw new FileNotFoundException($"{location} has no such object");
+            throw new FileNotFoundException($"{location} has no such object", e);
         }
         catch (AmazonServiceException e) when (e.ErrorCode is { Length: > 0 })
         {
             // The text of a refusal may quote the request with its key id, so only the code is passed on.
-            throw new IOException($"{location} answers {e.ErrorCode} ({(int)e.StatusCode})");
+            throw new IOException($"{location} answers {e.ErrorCode} ({(int)e.StatusCode})", e);
         }
         catch (Exception e)
             when (e is AmazonServiceException or AmazonClientException or HttpRequestException or TimeoutException or WebException)
         {
-            throw new IOException($"{location} cannot be used: {e.GetBaseException().Message.ReplaceLineEndings(" ")}");
+            throw new IOException($"{location} cannot be used: {e.GetBaseException().Message.ReplaceLineEndings(" ")}", e);
         }
     }
 

@@ -138,14 +138,14 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
             deadline.Token.ThrowIfCancellationRequested();
             await call(deadline);
         }
-        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
+        catch (OperationCanceledException e) when (_stop.IsCancellationRequested)
         {
-            throw new IOException("the node is stopping");
+            throw new IOException("the node is stopping", e);
         }
-        catch (OperationCanceledException)
+        catch (OperationCanceledException e)
         {
             Metrics?.OnFailed(operation);
-            throw new IOException($"{settings} has not answered for a minute");
+            throw new IOException($"{settings} has not answered for a minute", e);
         }
         catch (IOException)
         {

@@ -10,7 +10,6 @@ using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
-using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Tiering.Upkeep;
 

@@ -5,8 +5,8 @@ using LogCluster.Networking;
 using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Disk;
 using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Tests.Support;

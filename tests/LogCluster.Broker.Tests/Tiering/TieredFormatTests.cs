@@ -9,7 +9,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
 using LogCluster.Records;
 using LogCluster.Simulation;
-using LogCluster.Simulation.Disk;
+using LogCluster.Simulation.Buckets;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Tiering.Objects;

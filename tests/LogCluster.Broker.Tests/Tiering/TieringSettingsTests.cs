@@ -4,7 +4,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Disk;
+using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Support.Requests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 

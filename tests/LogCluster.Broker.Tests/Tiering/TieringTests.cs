@@ -3,7 +3,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
-using LogCluster.Simulation.Disk;
+using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Support.Requests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 

@@ -1,6 +1,6 @@
 using LogCluster.Storage.Objects;
 
-namespace LogCluster.Simulation.Disk;
+namespace LogCluster.Simulation.Buckets;
 
 /// <summary>A bucket that all machines of a world share. Each call takes some milliseconds, and may fail or hang.</summary>
 public sealed class SimulatedBucket
