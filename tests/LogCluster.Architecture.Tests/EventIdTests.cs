@@ -19,6 +19,7 @@ public sealed partial class EventIdTests
     private static readonly string[] Fields =
     [
         "Broker",
+        "Bucket",
         "Bytes",
         "Change",
         "ClusterId",

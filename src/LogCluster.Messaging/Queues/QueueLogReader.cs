@@ -28,7 +28,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// <summary>The last batch that a scan did not have to look into. A small window gets the rest of it without another read.</summary>
     private SourceBatch? _uniform;
 
-    /// <summary>The last download that it has asked to be told of.</summary>
+    /// <summary>The last download whose monitor it waits on.</summary>
     private OffsetMonitor? _loading;
 
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;

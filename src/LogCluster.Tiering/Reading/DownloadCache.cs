@@ -7,7 +7,7 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// What was downloaded from the bucket, and the downloads that wait for memory. Thread-safe.
+/// The finished downloads from the bucket, and those that wait for memory. Thread-safe.
 /// <para>
 /// A reader never waits here: it gets the download or a monitor, and asks again. One loop starts the downloads. It takes the user who holds
 /// least first, and reserves the memory in that user's share before it starts. A download always runs to its end, because the retry of
@@ -26,7 +26,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// <summary>Readers get the fault of a download for so long, and then cause the next try.</summary>
     private const int FaultMs = 1_000;
 
-    /// <summary>An entry that nobody has asked for ends after this time, also if it still waits.</summary>
+    /// <summary>An entry without a reader ends after this time, also if it still waits.</summary>
     private const int IdleMs = 30_000;
 
     private readonly Lock _lock = new();

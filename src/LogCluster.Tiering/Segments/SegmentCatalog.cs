@@ -10,8 +10,8 @@ using LogCluster.Records;
 namespace LogCluster.Tiering.Segments;
 
 /// <summary>
-/// This node's copy of <c>__remote_log_metadata</c>, as far as it needs it. It follows no partition of that topic by itself: whoever is
-/// about to decide something first refreshes it, and then knows all that was committed before. Thread-safe.
+/// This node's copy of <c>__remote_log_metadata</c>, as far as it needs it. It follows no partition of that topic by itself: a caller
+/// that is about to decide something first refreshes it, and then knows all that was committed before. Thread-safe.
 /// </summary>
 /// <param name="findOrCreateTopic">Returns the topic; null if it cannot be created now.</param>
 public sealed class SegmentCatalog(

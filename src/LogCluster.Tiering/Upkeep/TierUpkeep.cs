@@ -125,7 +125,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
             DeleteBelow(extent.EndOffset, isOld ? RemovalCause.Time : RemovalCause.Size);
         }
 
-        // What is behind a segment of the disk that retention removes is older, even if the list lacks it.
+        // The records before a local segment that retention removes are older, so they go too, even if the list lacks them.
         if (
             Log.Retention.FirstRetainedOffset(Replica.HighWatermark.Current, wallClockMs) is var retained
             && retained > view.LocalStartOffset
