@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 
@@ -13,6 +14,9 @@ public sealed class ReplayContext(Action<Exception> onUnreadable) : IGroupContex
     public MetadataImage Image => MetadataImage.Empty;
 
     public NodeConfig Config => NodeConfig.Defaults;
+
+    /// <summary>With a budget, a group also counts its memory, which must be the same after a load.</summary>
+    public MemoryBudget? Memory { get; } = new("replayed groups", 1L << 40) { Spare = new("growth of replayed groups", 1L << 40) };
 
     public bool IsAssigned(int partition) => false;
 
