@@ -40,7 +40,10 @@ internal static class LoggedState
         var fields = new StateFields(DerivedOfGroups).Add("changes of offsets", table.Resets);
         foreach (var entry in table.All)
         {
-            fields.Add($"offsets of {entry.Id}", entry.Offsets).Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
+            // An entry without offsets says no more than a missing one.
+            if (entry.Offsets.SizeBytes != 0 || entry.Offsets.Topics.Any())
+                fields.Add($"offsets of {entry.Id}", entry.Offsets);
+            fields.Add($"pending offsets of {entry.Id}", table.Pending.Of(entry.Id));
             var liveState = (live.Find(entry.Id)?.Group as ClassicGroup)?.State;
             var isRebalancing = liveState is ClassicGroupState.PreparingRebalance or ClassicGroupState.CompletingRebalance;
             if (!isRebalancing && entry.Group is { GroupEndOffset: > 0 } recorded)
