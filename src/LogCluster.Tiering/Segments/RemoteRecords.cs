@@ -33,13 +33,13 @@ public static class RemoteRecords
             SegmentType,
             new RemoteLogSegmentMetadataRecord
             {
-                Segment = new()
+                RemoteLogSegmentId = new()
                 {
-                    Partition = new()
+                    TopicIdPartition = new()
                     {
                         Name = segment.Partition.Topic,
-                        TopicId = segment.Partition.Id.TopicId,
-                        Index = segment.Partition.Id.Partition,
+                        Id = segment.Partition.Id.TopicId,
+                        Partition = segment.Partition.Id.Partition,
                     },
                     Id = segment.Id,
                 },
@@ -48,7 +48,7 @@ public static class RemoteRecords
                 BrokerId = broker.Value,
                 MaxTimestampMs = segment.MaxTimestampMs,
                 EventTimestampMs = segment.EventMs,
-                LeaderEpochs =
+                SegmentLeaderEpochs =
                 [
                     .. segment.Epochs.Select(entry => new RemoteLogSegmentMetadataRecord.SegmentLeaderEpoch
                     {
@@ -56,9 +56,9 @@ public static class RemoteRecords
                         Offset = entry.StartOffset,
                     }),
                 ],
-                SizeBytes = segment.SizeBytes,
+                SegmentSizeInBytes = segment.SizeBytes,
                 CustomMetadata = CustomMetadataOf(segment),
-                State = (sbyte)segment.State,
+                RemoteLogSegmentState = (sbyte)segment.State,
                 TxnIndexEmpty = !segment.MayHaveAborts,
             }
         );
@@ -69,20 +69,20 @@ public static class RemoteRecords
             UpdateType,
             new RemoteLogSegmentMetadataUpdateRecord
             {
-                Segment = new()
+                RemoteLogSegmentId = new()
                 {
-                    Partition = new()
+                    TopicIdPartition = new()
                     {
                         Name = segment.Partition.Topic,
-                        TopicId = segment.Partition.Id.TopicId,
-                        Index = segment.Partition.Id.Partition,
+                        Id = segment.Partition.Id.TopicId,
+                        Partition = segment.Partition.Id.Partition,
                     },
                     Id = segment.Id,
                 },
                 BrokerId = broker.Value,
                 EventTimestampMs = segment.EventMs,
                 CustomMetadata = CustomMetadataOf(segment),
-                State = (sbyte)segment.State,
+                RemoteLogSegmentState = (sbyte)segment.State,
                 IsSweep = isSweep,
                 Checksum = segment is { State: SegmentState.CopyFinished, Checksum: { } checksum } ? checksum : -1,
                 IsGapless = segment is { State: SegmentState.CopyFinished, IsGapless: true },
@@ -95,11 +95,11 @@ public static class RemoteRecords
             DeletionType,
             new RemotePartitionDeleteMetadataRecord
             {
-                Partition = new()
+                TopicIdPartition = new()
                 {
                     Name = partition.Topic,
-                    TopicId = partition.Id.TopicId,
-                    Index = partition.Id.Partition,
+                    Id = partition.Id.TopicId,
+                    Partition = partition.Id.Partition,
                 },
                 BrokerId = broker.Value,
                 EventTimestampMs = wallClockMs,
@@ -126,10 +126,11 @@ public static class RemoteRecords
                     : (segment.Partition.Id, find(segment.Partition.Id).With(segment));
             case UpdateType:
                 var update = RemoteLogSegmentMetadataUpdateRecord.Read(ref reader, version: 0);
-                return reader.Failed ? null : Apply(update, find(new(update.Segment.Partition.TopicId, update.Segment.Partition.Index)));
+                var updated = update.RemoteLogSegmentId.TopicIdPartition;
+                return reader.Failed ? null : Apply(update, find(new(updated.Id, updated.Partition)));
             case DeletionType:
                 var deletion = RemotePartitionDeleteMetadataRecord.Read(ref reader, version: 0);
-                var id = new TopicIdPartition(deletion.Partition.TopicId, deletion.Partition.Index);
+                var id = new TopicIdPartition(deletion.TopicIdPartition.Id, deletion.TopicIdPartition.Partition);
                 return reader.Failed ? null : (id, find(id) with { IsTopicDeleted = true });
             default:
                 return null;
@@ -141,11 +142,11 @@ public static class RemoteRecords
         PartitionSegments known
     )
     {
-        if (!known.ById.TryGetValue(update.Segment.Id, out var segment))
+        if (!known.ById.TryGetValue(update.RemoteLogSegmentId.Id, out var segment))
             return null;
         var changed = segment with
         {
-            State = (SegmentState)update.State,
+            State = (SegmentState)update.RemoteLogSegmentState,
             EventMs = update.EventTimestampMs,
             CustomMetadata = update.CustomMetadata?.ToArray() ?? segment.CustomMetadata,
             Checksum = update.Checksum >= 0 ? (uint)update.Checksum : null,
@@ -156,26 +157,29 @@ public static class RemoteRecords
 
     private static RemoteSegment? ToSegment(RemoteLogSegmentMetadataRecord record)
     {
-        if (record.StartOffset < 0 || record.EndOffset < record.StartOffset || record.EndOffset == long.MaxValue || record.SizeBytes < 0)
+        if (
+            record.StartOffset < 0
+            || record.EndOffset < record.StartOffset
+            || record.EndOffset == long.MaxValue
+            || record.SegmentSizeInBytes < 0
+        )
             return null;
-        var partition = new RemotePartition(
-            record.Segment.Partition.Name,
-            new(record.Segment.Partition.TopicId, record.Segment.Partition.Index)
-        );
+        var owner = record.RemoteLogSegmentId.TopicIdPartition;
+        var partition = new RemotePartition(owner.Name, new(owner.Id, owner.Partition));
         var epochs = record
-            .LeaderEpochs.OrderBy(entry => entry.LeaderEpoch)
+            .SegmentLeaderEpochs.OrderBy(entry => entry.LeaderEpoch)
             .Select(entry => new EpochStart(new(entry.LeaderEpoch), entry.Offset));
         return new(
             partition,
-            record.Segment.Id,
+            record.RemoteLogSegmentId.Id,
             record.StartOffset,
             record.EndOffset + 1,
             record.MaxTimestampMs,
-            record.SizeBytes,
+            record.SegmentSizeInBytes,
             [.. epochs]
         )
         {
-            State = (SegmentState)record.State,
+            State = (SegmentState)record.RemoteLogSegmentState,
             EventMs = record.EventTimestampMs,
             MayHaveAborts = !record.TxnIndexEmpty,
             CustomMetadata = record.CustomMetadata?.ToArray(),

@@ -70,6 +70,15 @@ public static class VectorCheck
             read.Write(writer, vector.Version);
             (unframed, version) = (read, vector.Version);
         }
+        else if (vector.Kind == "metadata-record")
+        {
+            // A record of tiered storage has the frame of the controller's records, with types of its own.
+            writer.WriteUnsignedVarint(1);
+            writer.WriteUnsignedVarint(vector.Line.GetProperty("apiKey").GetUInt32());
+            writer.WriteUnsignedVarint((uint)vector.Version);
+            read.Write(writer, vector.Version);
+            (unframed, version) = (read, vector.Version);
+        }
         else
         {
             type.WriteFramed(writer, read, vector.Version);
