@@ -7,7 +7,7 @@ namespace LogCluster.Coordinators.Groups;
 /// Counts the groups of one shard in the node's budget for groups, and decides whether a request may add to them. Records are always
 /// applied, so a load may exceed the budget.
 /// <para>
-/// A group counts for the last user who has made it grow, and after a load for the tenant of its id. When that share is used up, the user
+/// A group counts for the last user that made it grow, and after a load for the tenant of its id. When that share is used up, the user
 /// gets no new group. Its existing groups then grow into its share of the spare budget, so that they can still rebalance.
 /// </para>
 /// It belongs to the loop of its shard.

@@ -11,7 +11,7 @@ namespace LogCluster.Messaging.Queues;
 /// </summary>
 public sealed record QueueDeclaration(IMessageFormat Format)
 {
-    /// <summary>The user who has declared it; null if that is not known.</summary>
+    /// <summary>The user that declared it; null if that is not known.</summary>
     public Principal? Declarer { get; init; }
 
     /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
