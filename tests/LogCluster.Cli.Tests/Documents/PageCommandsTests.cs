@@ -114,7 +114,9 @@ public sealed partial class PageCommandsTests : IDisposable
     [HelmFact]
     public async Task The_chart_accepts_the_values_of_each_installation_and_upgrade()
     {
-        var values = _directory.Write("values.yaml", string.Concat(UserPages.Blocks("yaml")));
+        // A block with services is a compose file.
+        var blocks = UserPages.Blocks("yaml").Where(block => !block.StartsWith("services:", StringComparison.Ordinal));
+        var values = _directory.Write("values.yaml", string.Concat(blocks));
         // The steps of a recovery build on each other's values, so they do not render alone.
         var steps = PageStep
             .AllOf(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/kubernetes.md")))

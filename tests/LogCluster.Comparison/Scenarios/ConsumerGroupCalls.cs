@@ -18,6 +18,7 @@ internal sealed class ConsumerGroupCalls(CallList calls, string group)
     {
         calls.Add("a topic for consumer groups", 7, Requests.Create(Requests.NewTopic(Topic, 4)));
         calls.Add("that topic", 12, new MetadataRequest { Topics = [new() { Name = Topic }] });
+        calls.Pause();
         new ConsumerGroupCalls(calls, "refused consumers").Refused();
         new ConsumerGroupCalls(calls, "two consumers").Reconciliation();
         new ConsumerGroupCalls(calls, "static consumers").StaticMembers();

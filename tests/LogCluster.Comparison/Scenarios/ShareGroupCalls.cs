@@ -54,7 +54,7 @@ internal sealed class ShareGroupCalls(CallList calls)
         Acknowledge("invalid: a range", 3, 2, 1);
         Acknowledge("a renewal", 3, 3, (sbyte)AcknowledgeType.Renew);
         Fetch("the released record and the rest", _sessionEpoch++, 10, version: 1);
-        Fetch("nothing is left", _sessionEpoch++, 10);
+        Fetch("nothing is left", _sessionEpoch++, 10, waitMsMax: 1_000);
         _sessionEpoch = -1;
         Acknowledge("the end of the session", 1, 1, 1);
         calls.Pause();
@@ -153,12 +153,14 @@ internal sealed class ShareGroupCalls(CallList calls)
             }
         );
 
-    private void Fetch(string name, int epoch, int recordsMax, short version = 2) => calls.Add(name, version, peer => new ShareFetchRequest
+    /// <param name="waitMsMax">The first fetch also waits until the state is loaded, which takes seconds on a busy machine.</param>
+    private void Fetch(string name, int epoch, int recordsMax, short version = 2, int waitMsMax = 12_000) =>
+        calls.Add(name, version, peer => new ShareFetchRequest
         {
             GroupId = Group,
             MemberId = "a",
             ShareSessionEpoch = epoch,
-            MaxWaitMs = 3_000,
+            MaxWaitMs = waitMsMax,
             MinBytes = 1,
             MaxRecords = recordsMax,
             BatchSize = recordsMax,
