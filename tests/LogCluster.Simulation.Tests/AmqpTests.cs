@@ -22,6 +22,11 @@ public sealed class AmqpTests(ITestOutputHelper output)
     [Fact]
     public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);
 
+    /// <summary>Its connections have so little room that each report needs a reservation. It once took millions of events.</summary>
+    [Fact]
+    public void Reports_of_earlier_epochs_do_not_starve_a_consumer() =>
+        Assert.True(LimitScenario.Run(4) is { Violation: null, EventCount: < 500_000 });
+
     [Fact]
     public void A_seed_keeps_the_promises_and_replays_exactly()
     {

@@ -26,7 +26,7 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>The update that this turn gathers.</summary>
     private QueueUpdate? _next;
     private volatile int _leader = NodeId.None.Value;
-    private int _epoch;
+    private volatile int _epoch;
     private long _serial;
     private Phase _phase = Phase.Detached;
     private int _retryPauseMs;
@@ -167,7 +167,8 @@ internal sealed class Attachment : ILinkReceiver
     {
         var report = (QueueReport)message.Body;
         var bytes = report.Deliveries.Sum(static delivery => delivery.Content.Length);
-        if (bytes == 0 || _session.Outflow.TryAdmit(this, bytes))
+        // A report of an earlier epoch must not use the room that is reserved for this one, or each epoch would starve the next.
+        if (bytes == 0 || (report.Epoch == _epoch && _session.Outflow.TryAdmit(this, bytes)))
             PostReport(report, bytes);
         else
             PostRefusal(report.Epoch, bytes);
