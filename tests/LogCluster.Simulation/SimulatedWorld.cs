@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Net;
 
 namespace LogCluster.Simulation;
@@ -44,6 +45,7 @@ public sealed class SimulatedWorld
         Seed = seed;
         Random = new Random(seed);
         Links = new SimulatedLinks(this);
+        Bucket = new SimulatedBucket(this);
     }
 
     public int Seed { get; }
@@ -53,6 +55,9 @@ public sealed class SimulatedWorld
 
     /// <summary>The links between the nodes.</summary>
     public SimulatedLinks Links { get; }
+
+    /// <summary>What nodes reach under any address of S3.</summary>
+    public SimulatedBucket Bucket { get; }
 
     /// <summary>The name server of all nodes.</summary>
     public SimulatedNames Names { get; } = new();

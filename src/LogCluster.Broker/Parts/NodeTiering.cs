@@ -48,7 +48,8 @@ internal sealed class NodeTiering : INodePart, IDisposable
             new(_node.Partitions, _router),
             produceOver(_router),
             () => _node.Replication.Image,
-            () => FindOrCreateTopicAsync(topics, isOnlyNode)
+            () => FindOrCreateTopicAsync(topics, isOnlyNode),
+            runtime.Time
         );
         var logger = runtime.Logging.Of(LogArea.Storage);
         _manager = new(

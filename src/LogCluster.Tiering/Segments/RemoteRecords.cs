@@ -110,9 +110,11 @@ public static class RemoteRecords
     /// Returns the partition that a record is about, with its segments after it. Null for a value that is no such record, and for an
     /// update whose segment is unknown: somebody may have trimmed the topic.
     /// </summary>
+    /// <param name="seenMs">See <see cref="RemoteSegment.SeenMs"/>.</param>
     public static (TopicIdPartition Id, PartitionSegments Segments)? Apply(
         ReadOnlyMemory<byte> value,
-        Func<TopicIdPartition, PartitionSegments> find
+        Func<TopicIdPartition, PartitionSegments> find,
+        long seenMs = 0
     )
     {
         var reader = new WireReader(value);
@@ -123,7 +125,7 @@ public static class RemoteRecords
                 var started = RemoteLogSegmentMetadataRecord.Read(ref reader, version: 0);
                 return reader.Failed || ToSegment(started) is not { } segment
                     ? null
-                    : (segment.Partition.Id, find(segment.Partition.Id).With(segment));
+                    : (segment.Partition.Id, find(segment.Partition.Id).With(segment with { SeenMs = seenMs }));
             case UpdateType:
                 var update = RemoteLogSegmentMetadataUpdateRecord.Read(ref reader, version: 0);
                 var updated = update.RemoteLogSegmentId.TopicIdPartition;

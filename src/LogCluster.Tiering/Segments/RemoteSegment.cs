@@ -23,6 +23,9 @@ public sealed record RemoteSegment(
     /// <summary>When it got this state, by the wall clock of the broker that wrote it.</summary>
     public long EventMs { get; init; }
 
+    /// <summary>When this node read the record of its start, on the monotonic clock. The clocks of other brokers may be wrong.</summary>
+    public long SeenMs { get; init; }
+
     /// <summary>It may have abort markers. Older versions of Kafka do not say.</summary>
     public bool MayHaveAborts { get; init; }
 

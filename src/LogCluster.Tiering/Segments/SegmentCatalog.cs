@@ -18,7 +18,8 @@ public sealed class SegmentCatalog(
     InternalConsumer consumer,
     ProduceRouter writes,
     Func<MetadataImage> image,
-    Func<Task<TopicImage?>> findOrCreateTopic
+    Func<Task<TopicImage?>> findOrCreateTopic,
+    TimeProvider time
 )
 {
     private static int FetchBytes => Knob.Of(1 << 20);
@@ -97,7 +98,7 @@ public sealed class SegmentCatalog(
             else if (fetched.Error == ErrorCode.OffsetOutOfRange && fetched.LogStartOffset > before)
                 shard.NextOffset = fetched.LogStartOffset;
             else if (fetched.Error == ErrorCode.None)
-                shard.Apply(fetched.Bytes, endOffset);
+                shard.Apply(fetched.Bytes, endOffset, time.MonotonicMs());
             if (fetched.Error == ErrorCode.None && shard.NextOffset > endOffset)
                 break;
             if (shard.NextOffset == before)
@@ -148,7 +149,7 @@ public sealed class SegmentCatalog(
             (NextOffset, LastEpoch) = (0, LeaderEpoch.None);
         }
 
-        public void Apply(ReadOnlySpan<byte> batches, long endOffset)
+        public void Apply(ReadOnlySpan<byte> batches, long endOffset, long monotonicMs)
         {
             foreach (var batch in new RecordBatchEnumerator(batches))
             {
@@ -158,16 +159,19 @@ public sealed class SegmentCatalog(
                 while (!batch.Header.IsControl && records.MoveNext())
                 {
                     if (records.Current.Offset >= NextOffset)
-                        Apply(records.Current.Value.Span.ToArray());
+                        Apply(records.Current.Value.Span.ToArray(), monotonicMs);
                 }
 
                 (NextOffset, LastEpoch) = (batch.Header.NextOffset, batch.Header.LeaderEpoch);
             }
         }
 
-        private void Apply(byte[] value)
+        private void Apply(byte[] value, long monotonicMs)
         {
-            if (RemoteRecords.Apply(value, id => _partitions.GetValueOrDefault(id, PartitionSegments.None)) is var (id, segments))
+            if (
+                RemoteRecords.Apply(value, id => _partitions.GetValueOrDefault(id, PartitionSegments.None), monotonicMs)
+                is var (id, segments)
+            )
                 _partitions[id] = segments;
         }
     }

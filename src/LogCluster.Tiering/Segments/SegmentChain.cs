@@ -12,6 +12,9 @@ public sealed class SegmentChain
 {
     private readonly List<Extent> _extents = [];
 
+    /// <summary>The ends of the segments that the log shares to their end. Only there can a new replica begin.</summary>
+    private readonly List<long> _wholeEnds = [];
+
     public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringRules rules)
     {
         (Segments, History) = (segments, history);
@@ -19,6 +22,8 @@ public sealed class SegmentChain
         foreach (var segment in segments.ById.Values.Where(rules.Counts).OrderBy(segment => segment.StartOffset))
         {
             var extent = new Extent(segment, Math.Max(segment.StartOffset, coveredTo), rules.SharedEndOffset(segment, history));
+            if (extent.EndOffset == segment.EndOffset)
+                _wholeEnds.Add(segment.EndOffset);
             if (extent.EndOffset <= extent.FromOffset)
                 continue;
             _extents.Add(extent);
@@ -50,6 +55,19 @@ public sealed class SegmentChain
             offset = _extents[i].EndOffset;
         return offset;
     }
+
+    /// <summary>
+    /// As <see cref="EndOfRunFrom"/>, but only up to where a new replica can begin. After an unclean election the run may end within a
+    /// segment of another log, and a disk must keep those records.
+    /// </summary>
+    public long CopiedEndFrom(long offset)
+    {
+        var runEnd = EndOfRunFrom(offset);
+        return _wholeEnds.Where(end => end <= runEnd).Append(offset).Max();
+    }
+
+    /// <summary>Whether a new replica can begin at this offset or a later one.</summary>
+    public bool HasReplicaStartFrom(long offset) => _wholeEnds.Exists(end => end >= offset);
 
     private int IndexOfFirstEndingAbove(long offset)
     {

@@ -32,6 +32,9 @@ public class TieringRules
         return segment.StartOffset;
     }
 
+    /// <summary>After so many intervals of the manager, ten minutes by default, the puts of a former leader have ended.</summary>
+    public virtual int AbandonedAfterIntervals => 20;
+
     /// <summary>The marker that aborts a record may lie in any later segment, also on disk.</summary>
     public virtual bool SeeksAbortsInLaterSegments => true;
 }

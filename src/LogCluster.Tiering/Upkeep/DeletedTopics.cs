@@ -49,7 +49,7 @@ internal sealed class DeletedTopics(TieringServices services)
     }
 
     /// <summary>Does nothing while the last sweep runs.</summary>
-    /// <param name="abandonedBeforeMs">A copy that started later may still put its objects.</param>
+    /// <param name="abandonedBeforeMs">A copy that was seen after this monotonic time may still put its objects.</param>
     public void StartSweep(TopicImage? catalog, long abandonedBeforeMs, NodeFailures failures)
     {
         if (!Sweep.IsCompleted)
@@ -81,7 +81,7 @@ internal sealed class DeletedTopics(TieringServices services)
                 var orphans = (await services.Catalog.RefreshShardAsync(index))
                     .Where(one => one.IsTopicDeleted)
                     .SelectMany(one => one.ById.Values);
-                foreach (var segment in orphans.Where(one => one.State != SegmentState.CopyStarted || one.EventMs < abandonedBeforeMs))
+                foreach (var segment in orphans.Where(one => one.State != SegmentState.CopyStarted || one.SeenMs < abandonedBeforeMs))
                 {
                     current = segment.Partition;
                     await _transfers.DeleteAsync(segment);

@@ -31,9 +31,6 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private const int PauseMsMin = 500;
     private const int PauseMsMax = 30_000;
 
-    /// <summary>After so many intervals, ten minutes by default, the puts of a former leader have ended.</summary>
-    private const int AbandonedAfterIntervals = 20;
-
     private readonly OffsetMonitor _wakes = new(services.Time);
     private readonly SegmentTransfers _transfers = new(services);
     private readonly DeletedTopics _deleted = new(services);
@@ -48,7 +45,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private long IntervalMs => config.Current.RemoteLogManagerTaskIntervalMs;
 
-    private long AbandonedBeforeMs => runtime.WallClockMs - (AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
+    private long AbandonedBeforeMs => MonotonicMs - (services.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     /// <summary>The tiered partitions that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);

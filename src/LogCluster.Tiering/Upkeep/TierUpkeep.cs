@@ -57,7 +57,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         && Math.Max(Log.Tier.CopiedEndOffset, Log.LocalStartOffset) < Log.View.ActiveBaseOffset;
 
     /// <summary>Acts on a list of segments that was refreshed under this epoch. Throws <see cref="IOException"/>.</summary>
-    /// <param name="abandonedBeforeMs">A copy that started before this time and has not finished was given up.</param>
+    /// <param name="abandonedBeforeMs">A copy that was seen before this monotonic time and has not finished was given up.</param>
     public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace)
     {
         (Epoch, Deletable) = (epoch, []);
@@ -65,7 +65,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         var snapshot = Log.Tier.Snapshot();
         if (remote.ChainOf(snapshot.Epochs) is not { } chain)
             return;
-        Log.Tier.OnCopied(snapshot, chain.EndOfRunFrom(snapshot.View.LocalStartOffset));
+        Log.Tier.OnCopied(snapshot, chain.CopiedEndFrom(snapshot.View.LocalStartOffset));
         if (Replica.CanAppend && Replica.Leadership.Epoch == epoch)
         {
             if (Log.Config.IsTiered)
@@ -100,10 +100,10 @@ internal sealed class TierUpkeep(RemoteLog remote)
         if (Log.Config.DeletesByRetention)
             ApplyRetention(chain, view, wallClockMs);
 
-        // A new replica can begin only where a segment ends. After an unclean election the last one may end in another log.
-        var endsInOtherLog =
-            chain.Extents is [.., var last] && last.EndOffset < last.Segment.EndOffset && last.EndOffset >= view.ActiveBaseOffset;
-        if (Log.Tier.IsActiveSegmentDue(wallClockMs) || (endsInOtherLog && Log.Config.Tier is { IsCopyDisabled: false }))
+        // A truncation may have cut into the last segment of the bucket. New replicas then wait for the next copy.
+        var blocksNewReplicas =
+            view.HasRemotePart && Log is { SegmentCount: 1, SizeBytes: > 0 } && !chain.HasReplicaStartFrom(view.LocalStartOffset);
+        if (Log.Tier.IsActiveSegmentDue(wallClockMs) || (blocksNewReplicas && Log.Config.Tier is { IsCopyDisabled: false }))
         {
             Log.Roll(wallClockMs);
             Replica.SignalChange();
@@ -153,7 +153,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         return segment =>
             segment.State switch
             {
-                SegmentState.CopyStarted => segment.EventMs < abandonedBeforeMs,
+                SegmentState.CopyStarted => segment.SeenMs < abandonedBeforeMs,
                 SegmentState.CopyFinished => !isTiered
                     || segment.EndOffset <= startOffset
                     || (!used.Contains(segment.Id) && IsExpired(segment, wallClockMs)),

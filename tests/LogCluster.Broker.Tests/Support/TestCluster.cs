@@ -7,7 +7,6 @@ using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Tests.Support;
 
@@ -86,11 +85,7 @@ internal sealed class TestCluster : IDisposable
     /// <summary>Replaces what the partitions of a node share; for nodes that begin later.</summary>
     public Func<ReplicationContext, ReplicationContext> Replication { get; set; } = context => context;
 
-    /// <summary>What nodes reach under any address of S3.</summary>
-    public SimulatedBucket Bucket { get; } = new();
-
-    /// <summary>Replaces the rules of tiered storage; for nodes that begin later.</summary>
-    public TieringRules Tiering { get; set; } = TieringRules.Right;
+    public SimulatedBucket Bucket => World.Bucket;
 
     /// <summary>Called for each image before a node applies it.</summary>
     public Action<MetadataImage>? Published { get; set; }
@@ -127,7 +122,6 @@ internal sealed class TestCluster : IDisposable
             Probe = new NodeProbe
             {
                 Replication = Replication,
-                Tiering = Tiering,
                 Published = image =>
                 {
                     Image = image;

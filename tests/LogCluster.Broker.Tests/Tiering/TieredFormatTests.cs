@@ -121,18 +121,21 @@ public sealed class TieredFormatTests
     [Fact]
     public void A_segment_counts_only_as_far_as_the_log_has_its_epochs()
     {
-        var known = Records().Aggregate(PartitionSegments.None, (sum, value) => RemoteRecords.Apply(value, _ => sum)!.Value.Segments);
-        Assert.Equal(6_200, EndFor((0, 0), (2, 3_505)));
-        Assert.Equal(4_000, EndFor((0, 0), (2, 3_505), (3, 4_000)));
-        Assert.Equal(1_500, EndFor((0, 0), (1, 1_500)));
-        Assert.Equal(3_505, EndFor((0, 0)));
+        Assert.Equal(6_200, ChainOf((0, 0), (2, 3_505)).EndOfRunFrom(0));
+        Assert.Equal(4_000, ChainOf((0, 0), (2, 3_505), (3, 4_000)).EndOfRunFrom(0));
+        Assert.Equal(1_500, ChainOf((0, 0), (1, 1_500)).EndOfRunFrom(0));
+        Assert.Equal(3_505, ChainOf((0, 0)).EndOfRunFrom(0));
+    }
 
-        long EndFor(params (int Epoch, long Offset)[] history) =>
-            new SegmentChain(
-                known,
-                [.. history.Select(entry => new EpochStart(new(entry.Epoch), entry.Offset))],
-                TieringRules.Right
-            ).EndOfRunFrom(0);
+    [Fact]
+    public void A_disk_keeps_the_records_that_only_a_segment_of_a_replaced_log_has()
+    {
+        var chain = ChainOf((0, 0), (2, 3_505), (3, 4_000));
+        var lastWholeEnd = chain.Extents[^1].FromOffset;
+
+        Assert.InRange(lastWholeEnd, 1, 3_999);
+        Assert.Equal(lastWholeEnd, chain.CopiedEndFrom(0));
+        Assert.Equal((true, false), (chain.HasReplicaStartFrom(lastWholeEnd), chain.HasReplicaStartFrom(lastWholeEnd + 1)));
     }
 
     [Fact]
@@ -168,6 +171,13 @@ public sealed class TieredFormatTests
 
         static byte[] BytesOf(int number) => BitConverter.GetBytes(BinaryPrimitives.ReverseEndianness(number));
     }
+
+    private static SegmentChain ChainOf(params (int Epoch, long Offset)[] history) =>
+        new(
+            Records().Aggregate(PartitionSegments.None, (sum, value) => RemoteRecords.Apply(value, _ => sum)!.Value.Segments),
+            [.. history.Select(entry => new EpochStart(new(entry.Epoch), entry.Offset))],
+            TieringRules.Right
+        );
 
     private static List<RemoteSegment> Started() =>
         [.. Records().SelectMany(value => RemoteRecords.Apply(value, _ => PartitionSegments.None)?.Segments.ById.Values ?? [])];

@@ -3,9 +3,15 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Simulation.Buckets;
 
 /// <summary>A bucket that all machines of a world share. Each call takes some milliseconds, and may fail or hang.</summary>
-public sealed class SimulatedBucket
+public sealed class SimulatedBucket(SimulatedWorld world)
 {
     private const int PartBytes = 700;
+
+    /// <summary>Longer than an election.</summary>
+    private static readonly TimeSpan LongDelay = TimeSpan.FromSeconds(8);
+
+    /// <summary>Runs what outlasts its caller. A world that needs none gets none.</summary>
+    private SimulatedNode? _server;
 
     public SortedDictionary<string, byte[]> Objects { get; } = new(StringComparer.Ordinal);
 
@@ -24,29 +30,33 @@ public sealed class SimulatedBucket
     /// <summary>The client of one process.</summary>
     public IObjectStore Open(SimulatedNode machine) => new Client(this, machine.Time);
 
+    private void RunLate(Action effect) => world.Schedule(LongDelay, (_server ??= world.AddNode("bucket")).Context, effect);
+
     private sealed class Client(SimulatedBucket bucket, TimeProvider time) : IObjectStore
     {
-        public Task PutAsync(string key, long lengthBytes, Func<Memory<byte>, ValueTask> content, CancellationToken cancellation) =>
-            CallAsync(
+        public async Task PutAsync(string key, long lengthBytes, Func<Memory<byte>, ValueTask> content, CancellationToken cancellation)
+        {
+            var bytes = new byte[lengthBytes];
+            if (lengthBytes > PartBytes && key.EndsWith(".log", StringComparison.Ordinal))
+                bucket.UnfinishedPuts.Add(key);
+            for (var at = 0; at < bytes.Length; at += PartBytes)
+            {
+                await content(bytes.AsMemory(at, Math.Min(PartBytes, bytes.Length - at)));
+                await Task.Delay(TimeSpan.FromMilliseconds(2), time, cancellation);
+            }
+
+            await CallAsync(
                 key,
                 isChange: true,
-                async () =>
+                () =>
                 {
-                    var bytes = new byte[lengthBytes];
-                    if (lengthBytes > PartBytes && key.EndsWith(".log", StringComparison.Ordinal))
-                        bucket.UnfinishedPuts.Add(key);
-                    for (var at = 0; at < bytes.Length; at += PartBytes)
-                    {
-                        await content(bytes.AsMemory(at, Math.Min(PartBytes, bytes.Length - at)));
-                        await Task.Delay(TimeSpan.FromMilliseconds(2), time, cancellation);
-                    }
-
                     if (!bucket.Objects.TryAdd(key, bytes))
                         throw new SimulationException($"{key} was overwritten");
                     bucket.UnfinishedPuts.Remove(key);
                 },
                 cancellation
             );
+        }
 
         public async Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation)
         {
@@ -61,7 +71,6 @@ public sealed class SimulatedBucket
                     var rest = bytes.AsSpan((int)Math.Min(position, bytes.Length));
                     count = Math.Min(rest.Length, destination.Length);
                     rest[..count].CopyTo(destination.Span);
-                    return Task.CompletedTask;
                 },
                 cancellation
             );
@@ -69,33 +78,35 @@ public sealed class SimulatedBucket
         }
 
         public Task DeleteAsync(string key, CancellationToken cancellation) =>
-            CallAsync(key, isChange: true, () => Task.FromResult(bucket.Objects.Remove(key)), cancellation);
+            CallAsync(key, isChange: true, () => bucket.Objects.Remove(key), cancellation);
 
         public Task AbortPutsAsync(string key, CancellationToken cancellation) =>
-            CallAsync(key, isChange: true, () => Task.FromResult(bucket.UnfinishedPuts.Remove(key)), cancellation);
+            CallAsync(key, isChange: true, () => bucket.UnfinishedPuts.Remove(key), cancellation);
 
-        private async Task CallAsync(string key, bool isChange, Func<Task> effect, CancellationToken cancellation)
+        private async Task CallAsync(string key, bool isChange, Action effect, CancellationToken cancellation)
         {
             var fault = bucket.Faults(key, isChange);
             var delay = fault switch
             {
                 BucketFault.Hangs => Timeout.InfiniteTimeSpan,
-                BucketFault.IsSlow => TimeSpan.FromSeconds(8),
+                BucketFault.IsSlow => LongDelay,
                 _ => TimeSpan.FromMilliseconds(5),
             };
             bucket.RunningCountMax = Math.Max(bucket.RunningCountMax, ++bucket.RunningCount);
             try
             {
                 await Task.Delay(delay, time, cancellation);
-                if (fault != BucketFault.Refuses)
-                    await effect();
+                if (fault == BucketFault.TakesEffectLate && isChange)
+                    bucket.RunLate(effect);
+                else if (fault != BucketFault.Refuses)
+                    effect();
             }
             finally
             {
                 bucket.RunningCount--;
             }
 
-            if (fault is BucketFault.Refuses or BucketFault.LosesResponse)
+            if (fault is BucketFault.Refuses or BucketFault.LosesResponse or BucketFault.TakesEffectLate)
                 throw new IOException("the bucket answers SlowDown (503)");
         }
 
@@ -116,4 +127,7 @@ public enum BucketFault
 
     /// <summary>The call ends only when it is cancelled.</summary>
     Hangs,
+
+    /// <summary>The call fails, and takes effect when an election could have passed, even if its caller has died.</summary>
+    TakesEffectLate,
 }

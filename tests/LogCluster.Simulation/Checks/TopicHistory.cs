@@ -97,6 +97,12 @@ public sealed record TopicPlan(
     /// <summary>An acknowledged record is durable when so many follow, itself included; null if it may never be.</summary>
     public int? DurableAfter => FlushesInGroups ? 1 : FlushMessages;
 
+    /// <summary>remote.storage.enable, with a local retention that keeps no sealed segment.</summary>
+    public bool IsTiered { get; init; }
+
+    /// <summary>unclean.leader.election.enable</summary>
+    public bool ElectsUnclean { get; init; }
+
     public int ReplicationFactor { get; init; } = 1;
 
     /// <summary>min.insync.replicas; null leaves the default.</summary>
@@ -114,6 +120,14 @@ public sealed record TopicPlan(
             yield return ("flush.policy", "group");
         if (MinInSyncReplicas is { } replicas)
             yield return ("min.insync.replicas", $"{replicas}");
+        if (ElectsUnclean)
+            yield return ("unclean.leader.election.enable", "true");
+        if (IsTiered)
+        {
+            yield return ("remote.storage.enable", "true");
+            yield return ("local.retention.bytes", "1");
+        }
+
         if (HasLogAppendTime)
             yield return ("message.timestamp.type", "LogAppendTime");
         if (RetentionBytes is { } bytes)

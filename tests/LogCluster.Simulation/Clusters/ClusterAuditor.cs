@@ -82,6 +82,9 @@ internal sealed class ClusterAuditor(ClusterWorkload workload, string name) : Cl
     {
         var request = new FetchRequest
         {
+            // Records in the bucket come only to a fetch that waits for their download.
+            MaxWaitMs = partition.Topic.Plan.IsTiered ? 200 : 0,
+            MinBytes = partition.Topic.Plan.IsTiered ? 1 : 0,
             MaxBytes = 1 << 20,
             SessionEpoch = -1,
             Topics =

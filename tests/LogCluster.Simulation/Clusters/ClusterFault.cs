@@ -65,4 +65,12 @@ public enum ClusterFault
 
     /// <summary>The device of the second log directory fails. The node goes on without it, and restarts later.</summary>
     BrokenDirectory,
+
+    /// <summary>
+    /// The follower of a partition dies, and later its leader. The follower returns first, and lacks what came meanwhile.
+    /// </summary>
+    UncleanElection,
+
+    /// <summary>Many calls of the bucket, or all, fail, hang or take effect late. Often a leader dies or pauses meanwhile.</summary>
+    BucketTrouble,
 }

@@ -1,3 +1,4 @@
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Scenarios;
 
@@ -51,6 +52,7 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
 
     private async Task RunAsync()
     {
+        TroubleBucket(plan.BucketFaultOdds);
         var running = new List<Task>();
         for (var i = 0; i < plan.FaultCount; i++)
         {
@@ -73,6 +75,7 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
     {
         world.Links.OpenAll();
         world.Links.Quality = null;
+        TroubleBucket(odds: 0);
         foreach (var id in cluster.Ids)
         {
             cluster[id].Machine.ClockSkew = TimeSpan.Zero;
@@ -156,6 +159,12 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
                 break;
             case ClusterFault.NewDiskAfterDeathOfReplicas:
                 await NewDiskAfterDeathAsync(cluster.FindReplicasWithoutQuorum);
+                break;
+            case ClusterFault.UncleanElection:
+                await UncleanElectionAsync();
+                break;
+            case ClusterFault.BucketTrouble:
+                await BucketTroubleAsync();
                 break;
             default:
                 await Network.InjectAsync(fault, _random.Next(300, HoldMsMax));
@@ -264,6 +273,43 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
         }
 
         await Task.WhenAll(taken.OrderBy(_ => _random.Next()).ToList().Select(ReturnAsync));
+    }
+
+    private async Task UncleanElectionAsync()
+    {
+        if (_busy.Count > 0 || !await WaitUntilHealthyAsync())
+            return;
+        var partition = cluster.Truth.Newest.FindTopic(plan.Topics[0].Name)!.Partitions[0];
+        var leader = partition.Leader.Value;
+        var follower = partition.Replicas.First(replica => replica != partition.Leader).Value;
+        if (Reserve([follower, leader]) is { Count: < 2 } taken)
+        {
+            _busy.ExceptWith(taken);
+            return;
+        }
+
+        cluster[follower].Crash(powerLoss: false);
+        await Delay(_random.Next(DownMsMax, 2 * DownMsMax));
+        cluster[leader].Crash(powerLoss: false);
+        await ReturnAsync(follower);
+        await Delay(_random.Next(DownMsMax, 2 * DownMsMax));
+        await ReturnAsync(leader);
+    }
+
+    private async Task BucketTroubleAsync()
+    {
+        TroubleBucket(odds: _random.Next(1, 4));
+        await Delay(_random.Next(300, HoldMsMax));
+        if (_random.Next(3) != 0)
+            await InjectAsync(_random.Next(2) == 0 ? ClusterFault.KillLeader : ClusterFault.PauseLeader);
+        TroubleBucket(plan.BucketFaultOdds);
+    }
+
+    /// <param name="odds">One of so many calls goes wrong; 0 for none.</param>
+    private void TroubleBucket(int odds)
+    {
+        var faults = Enum.GetValues<BucketFault>();
+        world.Bucket.Faults = (_, _) => odds > 0 && _random.Next(odds) == 0 ? faults[_random.Next(1, faults.Length)] : BucketFault.None;
     }
 
     private async Task PauseAsync(ClusterFault fault)

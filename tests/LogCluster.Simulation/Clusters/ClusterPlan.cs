@@ -43,6 +43,9 @@ internal sealed record ClusterPlan(
     /// <summary>See <see cref="SimulatedBroker.InterruptsChanges"/>.</summary>
     public bool InterruptsChanges { get; init; }
 
+    /// <summary>One of so many calls of the bucket goes wrong, also between the faults; 0 for none.</summary>
+    public int BucketFaultOdds { get; init; }
+
     /// <summary>Settings that only this scenario has.</summary>
     public IReadOnlyList<(string Key, string Value)> MoreSettings { get; init; } = [];
 
@@ -127,6 +130,14 @@ internal sealed record ClusterPlan(
             ],
             MoreSettings = [("log.dirs", $"{SimulatedBroker.DataDirectory},{SimulatedBroker.SecondDirectory}")],
         };
+
+    /// <summary>A cluster whose partitions have two replicas, and elect the one that is out of sync when the other dies.</summary>
+    public static ClusterPlan WithUncleanElections(Random random)
+    {
+        var plan = Under(random, [ClusterFault.UncleanElection, ClusterFault.UncleanElection, ClusterFault.KillLeader]);
+        plan = plan.WithReplicas(2, minInSync: 1);
+        return plan with { Topics = [.. plan.Topics.Select(topic => topic with { ElectsUnclean = true })], Members = 0 };
+    }
 
     public static ClusterPlan Of(Random random) =>
         Of(

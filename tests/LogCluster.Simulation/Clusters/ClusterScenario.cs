@@ -1,3 +1,4 @@
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
 using LogCluster.Simulation.Groups;
@@ -34,7 +35,7 @@ public static class ClusterScenario
 
     /// <summary>Runs a seed like one with this mistake, but without it. If that fails too, the seed has caught something else.</summary>
     public static SimulationResult RunWithout(int seed, string mistake) =>
-        Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake: null, keepTrace: false);
+        Run(seed, ClusterMistakeList.Find(mistake).Plan, ClusterMistake.None, keepTrace: false);
 
     /// <summary>Runs a cluster in which only the journals keep records from being lost with the power.</summary>
     public static SimulationResult RunWithJournal(int seed, string? mistake = null, bool keepTrace = false) =>
@@ -48,11 +49,14 @@ public static class ClusterScenario
     public static SimulationResult RunUnreplicated(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, ClusterPlan.Unreplicated, mistake, keepTrace);
 
-    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? mistake, bool keepTrace)
+    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? mistake, bool keepTrace) =>
+        Run(seed, plan, ClusterMistakeList.Find(mistake), keepTrace);
+
+    internal static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterMistake mistake, bool keepTrace)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = ReferenceEquals(mistake, ClusterMistake.None) };
         var history = new ClusterHistory(world);
-        var cluster = new SimulatedCluster(world, history, plan(world.Random), ClusterMistakeList.Find(mistake));
+        var cluster = new SimulatedCluster(world, history, plan(world.Random), mistake);
         var workload = new ClusterWorkload(
             cluster,
             new Workload(world, history, cluster.Addresses)
@@ -99,15 +103,16 @@ public static class ClusterScenario
         foreach (var client in clients)
             world.RunUntil(client, ProgressMax, "a client after the repair");
         EndMembers(world, members);
-        WaitUntilHealthy(workload);
+        cluster.WaitUntilNo(cluster.FindProblem, ProgressMax);
         cluster.MinInSync.Check();
+        BucketAudit.Run(cluster);
         Audit(workload, 0);
         // Sometimes another fault follows, and the nodes must still have everything.
         if (world.Random.Next(3) != 0)
             return;
         world.RunUntil(nemesis.Inject(LastFaults[world.Random.Next(LastFaults.Length)]), WorkMax, "the last fault");
         world.RunUntil(nemesis.Repair(), ProgressMax, "the second repair");
-        WaitUntilHealthy(workload);
+        cluster.WaitUntilNo(cluster.FindProblem, ProgressMax);
         Audit(workload, 1);
     }
 
@@ -148,17 +153,6 @@ public static class ClusterScenario
             member.MayStop = true;
         foreach (var (_, _, run) in members)
             world.RunUntil(run, ProgressMax, "a member after the repair");
-    }
-
-    private static void WaitUntilHealthy(ClusterWorkload workload)
-    {
-        var deadline = workload.World.Now + ProgressMax;
-        while (workload.Cluster.FindProblem() is { } why)
-        {
-            if (workload.World.Now > deadline)
-                throw workload.World.Fail($"{ProgressMax.TotalSeconds} virtual seconds after the repair, {why}");
-            workload.World.RunFor(TimeSpan.FromMilliseconds(200));
-        }
     }
 
     private static void Audit(ClusterWorkload workload, int round) =>

@@ -25,7 +25,10 @@ internal sealed class ClusterTruth(SimulatedWorld world)
     /// </summary>
     public SortedSet<(Uuid Topic, int Partition)> Forgotten { get; } = [];
 
-    /// <summary>Called when such a partition has a leader again, which may lack any record.</summary>
+    /// <summary>Says whether a topic has unclean.leader.election.enable on purpose.</summary>
+    public required Predicate<string> ElectsUnclean { get; init; }
+
+    /// <summary>Called when such a topic, or a forgotten partition, gets a leader that may lack any record.</summary>
     public Action<Uuid, int>? ElectedUnclean { get; set; }
 
     /// <summary>Called with each newer image.</summary>
@@ -122,7 +125,11 @@ internal sealed class ClusterTruth(SimulatedWorld world)
         {
             foreach (var (index, partition) in topic.Partitions)
             {
-                if (partition.Leader != NodeId.None && Forgotten.Remove((topic.Id, index)))
+                var isUnclean =
+                    ElectsUnclean(topic.Name)
+                    && partition.LeaderRecoveryState != 0
+                    && partition.LeaderEpoch != Find(topic.Id, index)?.LeaderEpoch;
+                if (partition.Leader != NodeId.None && (Forgotten.Remove((topic.Id, index)) || isUnclean))
                     ElectedUnclean?.Invoke(topic.Id, index);
                 else if (
                     partition.Leader == NodeId.None

@@ -57,14 +57,16 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
         }
     }
 
-    /// <summary>The end of the records that the disk of a node still has, from the first one on.</summary>
+    /// <summary>The end of the records that a node still has without a gap, in the bucket and then on its disk.</summary>
     private long KeptEnd(int node, (Uuid Topic, int Partition) key)
     {
-        var (disk, name) = (diskOf(node), $"{truth.Newest.FindTopic(key.Topic)!.Name}-{key.Partition}");
+        var topic = truth.Newest.FindTopic(key.Topic)!.Name;
+        var (disk, name) = (diskOf(node), $"{topic}-{key.Partition}");
+        var isTiered = history.Topics.Any(one => one.Name == topic && one.Plan.IsTiered);
         // An earlier topic of this name may have left its log.
         return new[] { $"{SimulatedBroker.DataDirectory}/{name}", $"{SimulatedBroker.SecondDirectory}/{name}" }
             .Where(directory => disk.DirectoryExists(directory) && PartitionMetadata.Read(disk, directory) == key.Topic)
-            .Select(directory => DataFiles.SoundEnd(disk, directory))
+            .Select(directory => DataFiles.SoundEnd(disk, directory, isTiered))
             .DefaultIfEmpty(0)
             .Max();
     }
@@ -93,7 +95,7 @@ internal sealed class LossAccount(ClusterHistory history, ClusterTruth truth, Fu
         return partition.InSyncReplicas;
     }
 
-    /// <summary>An operator had a replica elected that may lack any record.</summary>
+    /// <summary>An operator, or a setting of the topic, had a replica elected that may lack any record.</summary>
     public void OnUncleanElection(Uuid topic, int partition)
     {
         Count++;

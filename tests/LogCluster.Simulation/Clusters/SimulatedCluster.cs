@@ -16,7 +16,7 @@ internal sealed class SimulatedCluster
     {
         World = world;
         Plan = plan;
-        Truth = new ClusterTruth(world);
+        Truth = new ClusterTruth(world) { ElectsUnclean = topic => plan.Topics.Any(one => one.Name == topic && one.ElectsUnclean) };
         Losses = new LossAccount(history, Truth, id => _nodes[id].Machine.Disk);
         MinInSync = new MinInSyncLedger(world, Truth);
         Truth.Changed = image =>
@@ -134,6 +134,18 @@ internal sealed class SimulatedCluster
     /// <summary>The node that believes that it is the active controller, if there is one.</summary>
     public int? ActiveController =>
         _nodes.Where(node => node.Value.IsUp && node.Value.IsActiveController).Select(node => (int?)node.Key).FirstOrDefault();
+
+    /// <summary>Runs the world until there is no problem any more. One that outlasts the limit is a violation.</summary>
+    public void WaitUntilNo(Func<string?> findProblem, TimeSpan limit)
+    {
+        var deadline = World.Now + limit;
+        while (findProblem() is { } why)
+        {
+            if (World.Now > deadline)
+                throw World.Fail($"{limit.TotalSeconds} virtual seconds after the repair, {why}");
+            World.RunFor(TimeSpan.FromMilliseconds(200));
+        }
+    }
 
     /// <summary>The first problem that keeps the cluster from being healthy; null if there is none.</summary>
     public string? FindProblem()

@@ -34,10 +34,12 @@ internal static class DataFiles
         [.. disk.ListFiles(directory).Where(name => Has(name, extension)).Select(name => $"{directory}/{name}")];
 
     /// <summary>The end of the sound batches that follow each other from offset 0 on.</summary>
-    public static long SoundEnd(SimulatedDisk disk, string directory)
+    /// <param name="isTiered">The bucket has the batches before the first segment.</param>
+    public static long SoundEnd(SimulatedDisk disk, string directory, bool isTiered)
     {
-        var end = 0L;
-        foreach (var path in Files(disk, directory, ".log"))
+        var segments = Files(disk, directory, ".log");
+        var end = isTiered && segments is [var first, ..] ? BaseOffset(first) : 0;
+        foreach (var path in segments)
         {
             foreach (var batch in new RecordBatchEnumerator(Read(disk, path)))
             {

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
@@ -35,6 +36,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
+        new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];
 

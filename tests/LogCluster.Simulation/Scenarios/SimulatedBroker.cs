@@ -9,6 +9,7 @@ using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Disk;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Reloads;
+using LogCluster.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Simulation.Scenarios;
@@ -99,6 +100,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public NodeBudgets? Budgets => _node?.Budgets;
 
+    public IEnumerable<PartitionLog> Logs => _node?.Replicas?.Partitions.All.Select(partition => partition.Log) ?? [];
+
     public bool HoldsLockOfQueue => _node?.Replicas?.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
 
     public bool IsActiveController => IsUp && _node!.IsActiveController;
@@ -146,6 +149,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         var life = Machine.Context;
         var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
+            OpenS3 = _ => world.Bucket.Open(Machine),
             Probe = Probe with { Failed = OnFailure, Replication = context => Interleave(Probe.Replication(context), life) },
         };
         return Machine.Run(async () =>

@@ -1,3 +1,4 @@
+using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
 using LogCluster.Simulation.Clusters;
@@ -22,12 +23,21 @@ public static class TransactionScenario
     private const int AgingOdds = 3;
 
     /// <param name="mistake">A name from <see cref="TransactionMistakeList"/>; null plants no mistake.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, TransactionPlan.Of, TransactionMistakeList.Find(mistake), TransactionMistakeList.AllowsReloads(mistake), keepTrace);
+
+    internal static SimulationResult Run(
+        int seed,
+        Func<Random, TransactionPlan> draw,
+        ClusterMistake mistake,
+        bool checksReloads,
+        bool keepTrace
+    )
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = TransactionMistakeList.AllowsReloads(mistake) };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = checksReloads };
         var history = new ClusterHistory(world);
-        var plan = TransactionPlan.Of(world.Random);
-        var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, TransactionMistakeList.Find(mistake)));
+        var plan = draw(world.Random);
+        var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, mistake));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new TransactionLedger(history), plan));
         return new SimulationResult(
@@ -79,6 +89,7 @@ public static class TransactionScenario
         foreach (var client in clients)
             world.RunUntil(client, ProgressMax, "a client after the repair");
         Audit(0);
+        BucketAudit.Run(workload.Cluster);
         // Sometimes another fault follows, and everything must be as it was.
         if (world.Random.Next(3) == 0)
         {
