@@ -79,6 +79,7 @@ setup-clients:
 
 setup-test: $(NODE_MODULES)
 	@src/packaging/install all
+	@src/packaging/install minio-server
 	@tests/setup/kafka-classes
 
 run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --set log.dirs=DIR"

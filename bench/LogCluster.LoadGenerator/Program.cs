@@ -9,6 +9,7 @@ using LogCluster.LoadGenerator.Memory;
 using LogCluster.LoadGenerator.Queues;
 using LogCluster.LoadGenerator.Rabbits;
 using LogCluster.LoadGenerator.Scale;
+using LogCluster.LoadGenerator.Tiering;
 using LogCluster.LoadGenerator.Transactions;
 using LogCluster.LoadGenerator.Workloads;
 
@@ -45,6 +46,8 @@ if (Array.IndexOf(args, "scale") is var scale and > 0)
     return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
 if (Array.IndexOf(args, "memory") is var memory and > 0)
     return await MemorySuite.RunAsync(args[0], args[(memory + 1)..]);
+if (Array.IndexOf(args, "tiering") is var tiering and > 0)
+    return await TieringSuite.RunAsync(args[0], args[(tiering + 1)..]);
 if (args is [_, HostileTenant.Name, var port, .. var attacks])
     return await new HostileTenant(int.Parse(port, CultureInfo.InvariantCulture)).RunAsync(attacks);
 if (Array.IndexOf(args, "flushes") is var flushes and > 0)

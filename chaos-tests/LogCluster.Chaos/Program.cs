@@ -31,10 +31,16 @@ do
             continue;
         }
 
+        if (scenario.NeedsBucket && MinioProcess.Missing is { } noBucket)
+        {
+            report.Skip(scenario, noBucket);
+            continue;
+        }
+
         var own = new OwnProduct(scenario.Launcher);
         Product[] products = options.ComparesKafka ? [own, new KafkaProduct()] : [own];
-        // The files of a secured scenario have a key that Kafka does not know, and Kafka has no AMQP.
-        foreach (var product in products.Where(product => product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp)))
+        // The files of a secured scenario have a key that Kafka does not know, and Kafka has neither AMQP nor code for S3.
+        foreach (var product in products.Where(product => product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered)))
         {
             var directory = Path.Combine(artifacts, $"{scenario.Name}-{seed}{(product is KafkaProduct ? "-kafka" : "")}");
             Console.WriteLine($"running {scenario.Name} on {product.Name}, seed {seed}");

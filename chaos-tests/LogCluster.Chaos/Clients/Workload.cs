@@ -25,6 +25,9 @@ internal sealed class Workload : IAsyncDisposable
     /// <summary>Topics that the scenario may delete.</summary>
     public static readonly string[] Fleeting = ["fleeting-0", "fleeting-1"];
 
+    /// <summary>Topics whose segments go to the bucket, if the cluster has one.</summary>
+    public static readonly string[] Tiered = [Ordered, Copied, Scripted];
+
     private const string Scripted = "scripted";
     private const string LeaderOnly = "leader-only";
     private const string Unacknowledged = "unacknowledged";
@@ -67,7 +70,7 @@ internal sealed class Workload : IAsyncDisposable
                         Name = topic.Key,
                         NumPartitions = topic.Count(),
                         ReplicationFactor = Cluster.Size,
-                        Configs = ConfigsOf(topic.Key),
+                        Configs = cluster.Bucket is not null && Tiered.Contains(topic.Key) ? TieredConfigs : ConfigsOf(topic.Key),
                     })
             );
         await cluster.AwaitServiceAsync();
@@ -96,6 +99,14 @@ internal sealed class Workload : IAsyncDisposable
         ]);
         return workload;
     }
+
+    private static Dictionary<string, string> TieredConfigs =>
+        new()
+        {
+            ["remote.storage.enable"] = "true",
+            ["segment.ms"] = "2000",
+            ["local.retention.ms"] = "1000",
+        };
 
     /// <summary>Compaction leaves the active segment alone, so the compacted topic begins another one each second.</summary>
     private static Dictionary<string, string>? ConfigsOf(string topic) =>

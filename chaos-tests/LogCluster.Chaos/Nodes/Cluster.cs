@@ -53,6 +53,9 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>The second log directory of each node, on a disk of its own; empty if the scenario needs none.</summary>
     public IReadOnlyList<SmallDisk> Disks => _disks;
 
+    /// <summary>Null if the scenario needs none. It belongs to the trial.</summary>
+    public MinioProcess? Bucket { get; set; }
+
     public string Bootstrap => string.Join(',', _nodes.Select(node => $"{node.Address}:{Node.Port}"));
 
     public static async Task<Cluster> StartAsync(

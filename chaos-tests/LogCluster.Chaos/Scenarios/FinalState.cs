@@ -15,6 +15,16 @@ internal static class FinalState
     private const int ChecksumLength = 12;
     private static readonly TimeSpan CatchUpMax = TimeSpan.FromSeconds(10);
 
+    /// <summary>Afterwards only the bucket has the records of the tiered topics.</summary>
+    public static Task AwaitEmptyDisksAsync(Cluster cluster) =>
+        Wait.UntilAsync(
+            () =>
+                cluster
+                    .Nodes.SelectMany(node => Workload.Tiered.SelectMany(node.ReplicasOf))
+                    .All(replica => new DirectoryInfo(replica).GetFiles("*.log") is [{ Exists: true, Length: 0 }]),
+            goal: "the tiered topics to leave the disks"
+        );
+
     public static void Read(Cluster cluster, HistoryWriter history)
     {
         using var consumer = StockClient.Consumer(cluster.Bootstrap, Workload.Ordered, reportsEnds: true);

@@ -18,6 +18,7 @@ internal abstract class Scenario
         new Clocks(),
         new Changes(),
         new Secured(),
+        new Tiered(),
         new Amqp(),
         new AmqpCrowd(),
         new Sample(),
@@ -44,6 +45,9 @@ internal abstract class Scenario
 
     /// <summary>Each node has a small disk of its own, which a fault can fill.</summary>
     public virtual bool NeedsSmallDisks => false;
+
+    /// <summary>The nodes share a bucket of MinIO, and the main topics are tiered.</summary>
+    public virtual bool NeedsBucket => false;
 
     /// <summary>
     /// How long a client may wait. A fault that stops the service does not count. Most wait for seconds; a consumer in kafkajs sometimes

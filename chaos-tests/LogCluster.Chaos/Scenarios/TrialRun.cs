@@ -31,15 +31,18 @@ internal static class TrialRun
         );
         try
         {
+            await using var bucket = scenario.NeedsBucket ? await MinioProcess.StartAsync(Network.AddressOf(Network.Clients)) : null;
+            string[] ofBucket = bucket is null ? [] : [bucket.Setting];
             await using var cluster = await Cluster.StartAsync(
                 product,
                 network,
                 directory,
                 scenario.NeedsSmallDisks,
                 scenario.IsSecured,
-                [.. scenario.BaseSettings, .. scenario.Settings],
+                [.. scenario.BaseSettings, .. scenario.Settings, .. ofBucket],
                 history
             );
+            cluster.Bucket = bucket;
             try
             {
                 await RunAsync(scenario, product, cluster, new Random(seed), history);
@@ -80,6 +83,8 @@ internal static class TrialRun
             queue?.StopAsync(history, 2 * scenario.SilenceMax) ?? Task.CompletedTask,
             exchange?.StopAsync(scenario.SilenceMax) ?? Task.CompletedTask
         );
+        if (cluster.Bucket is not null)
+            await FinalState.AwaitEmptyDisksAsync(cluster);
         FinalState.Read(cluster, history);
         await FinalState.CompareReplicasAsync(cluster, history);
     }

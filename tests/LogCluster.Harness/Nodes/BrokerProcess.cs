@@ -70,7 +70,12 @@ public sealed partial class BrokerProcess : IBrokers
     public BrokerProcess With(params string[] settings)
     {
         _process?.Dispose();
-        return new BrokerProcess(DataDirectory, settings) { Port = Port, Executable = Executable };
+        return new BrokerProcess(DataDirectory, settings)
+        {
+            Port = Port,
+            Executable = Executable,
+            _through = _through,
+        };
     }
 
     /// <summary>Runs <c>logcluster format</c> with the settings of the node, and returns the id of its directory.</summary>

@@ -14,6 +14,16 @@ public static class Executables
     public static string Built(string project, string? name = null) =>
         Path.Combine(Repository.Root, "artifacts/bin", project, new DirectoryInfo(AppContext.BaseDirectory).Name, name ?? project);
 
+    /// <summary>
+    /// A program that <c>src/packaging/install</c> has put below a folder of artifacts, or else one on the path; or null.
+    /// </summary>
+    public static string? Installed(string program, string folder) =>
+        SearchPathWith(folder).Split(':').Select(place => Path.Combine(place, program)).FirstOrDefault(File.Exists);
+
+    /// <summary>A PATH on which a shell finds the same programs as <see cref="Installed"/>.</summary>
+    public static string SearchPathWith(string folder) =>
+        $"{Path.Combine(Repository.Root, "artifacts", folder, "bin")}:{Environment.GetEnvironmentVariable("PATH")}";
+
     private static string Find(string folder, string project, string name)
     {
         if (Environment.GetEnvironmentVariable("NATIVE_PROGRAMS") is { Length: > 0 } programs)

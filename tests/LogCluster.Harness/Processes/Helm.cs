@@ -6,12 +6,6 @@ namespace LogCluster.Harness.Processes;
 /// <summary>The programs helm and kubectl, from the path or from where <c>src/packaging/install helm</c> puts them.</summary>
 public static class Helm
 {
-    private static readonly string[] Places =
-    [
-        Path.Combine(Repository.Root, "artifacts/helm/bin"),
-        .. (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':'),
-    ];
-
     public static string Chart { get; } = Path.Combine(Repository.Root, "helm/logcluster");
 
     /// <summary>The reason why the programs cannot run; null if they can.</summary>
@@ -25,7 +19,7 @@ public static class Helm
     public static Tool Kubectl(params string[] args) => new(Find("kubectl")!, args);
 
     /// <summary>A PATH on which a shell finds the same programs.</summary>
-    public static string SearchPath => string.Join(':', Places);
+    public static string SearchPath => Executables.SearchPathWith("helm");
 
     /// <summary>What helm would install with these values, hooks included.</summary>
     public static Task<string> TemplateAsync(params string[] args) =>
@@ -46,7 +40,7 @@ public static class Helm
         return forward;
     }
 
-    private static string? Find(string program) => Places.Select(place => Path.Combine(place, program)).FirstOrDefault(File.Exists);
+    private static string? Find(string program) => Executables.Installed(program, "helm");
 }
 
 /// <summary>A test that runs helm. It is skipped if helm is not installed.</summary>

@@ -1,0 +1,173 @@
+using System.Diagnostics;
+using System.Globalization;
+using Confluent.Kafka;
+using LogCluster.LoadGenerator.Clusters;
+
+namespace LogCluster.LoadGenerator.Tiering;
+
+/// <summary>
+/// Sends more through a node than its disk holds, while it is killed, and reads all of it back from MinIO. The node has 512 MiB of memory
+/// and default settings. Then it measures cold readers, what they cost a producer, and a new replica. Prints Markdown.
+/// </summary>
+internal static class TieringSuite
+{
+    private const int Port = 24_892;
+    private const int DiskMegabytes = 4_000;
+    private const int MemoryMegabytes = 512;
+    private const int KillCount = 4;
+    private const int ReaderCount = 100;
+    private const double DefaultGigabytes = 10;
+
+    /// <param name="args">The gigabytes.</param>
+    public static async Task<int> RunAsync(string server, string[] args)
+    {
+        if (MinioProcess.Missing is { } missing)
+        {
+            await Console.Error.WriteLineAsync(missing);
+            return 2;
+        }
+
+        var gigabytes = args.Length > 0 ? double.Parse(args[0], CultureInfo.InvariantCulture) : DefaultGigabytes;
+        await using var minio = await MinioProcess.StartAsync();
+        await using var disk = await SmallDisk.CreateAsync(DiskMegabytes);
+        if (!disk.IsMounted)
+            Console.WriteLine("Without the right to mount a file system, the node's disk is not small.\n");
+        Environment.SetEnvironmentVariable("DOTNET_GCHeapHardLimit", $"{MemoryMegabytes * 3 / 4 << 20:x}");
+        await using var node = new LogClusterBroker(server, Port) { Settings = [.. SettingsOf(1, minio), $"log.dirs={disk.Path}/data"] };
+        node.Start();
+        await FirstProduce.TimeAsync(() => { }, Port);
+        await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, NumberedLog.Topic, "remote.storage.enable=true");
+        var log = new NumberedLog(node.Bootstrap, (long)(gigabytes * 1e9));
+
+        Console.WriteLine("| | aim | measured |\n|---|---|---|");
+        var clock = Stopwatch.StartNew();
+        await FillAsync(log, node);
+        Console.WriteLine(
+            $"| {gigabytes:F0} GB through {DiskMegabytes / 1000} GB of disk, with {KillCount} kills | | {clock.Elapsed.TotalSeconds:F0} s |"
+        );
+        await Wait.UntilAsync(() => Directory.GetFiles($"{disk.Path}/data/{NumberedLog.Topic}-0", "*.log").Length <= 4 && IsCopied(node));
+        log.Read(from: 0, log.Count);
+        Console.WriteLine("| read back | byte for byte | equal |");
+        await MeasureColdReadAsync(log, minio);
+        await MeasureProducerAsync(log, node);
+        await MeasureReadersAsync(log, node);
+        await MeasureNewReplicaAsync(server, node, minio);
+        return 0;
+    }
+
+    private static string[] SettingsOf(int id, MinioProcess minio) =>
+        [
+            $"node.id={id}",
+            $"process.roles={(id == 1 ? "broker,controller" : "broker")}",
+            "logcluster.cluster.id=tiering",
+            "controller.listener.names=CONTROLLER",
+            $"controller.quorum.voters=1@127.0.0.1:{Port + 1}",
+            .. id == 1 ? [$"listeners=PLAINTEXT://127.0.0.1:{Port},CONTROLLER://127.0.0.1:{Port + 1}"] : Array.Empty<string>(),
+            "offsets.topic.replication.factor=1",
+            "default.replication.factor=1",
+            "min.insync.replicas=1",
+            minio.Setting,
+            $"rsm.config.storage.aws.access.key.id={MinioProcess.KeyId}",
+            $"rsm.config.storage.aws.secret.access.key={MinioProcess.Secret}",
+        ];
+
+    private static async Task FillAsync(NumberedLog log, LogClusterBroker node)
+    {
+        var writing = Task.Run(log.Write);
+        for (var kill = 1; kill <= KillCount; kill++)
+        {
+            var count = log.Count * kill / (KillCount + 1);
+            await Wait.UntilAsync(() => log.AcknowledgedCount >= count || writing.IsCompleted, patience: Wait.LongPatience);
+            node.Kill();
+            node.Launch();
+        }
+
+        await writing;
+    }
+
+    /// <summary>A node that copies is busy.</summary>
+    private static bool IsCopied(LogClusterBroker node)
+    {
+        var before = node.Figures.CpuSeconds;
+        RealTime.Pass(2_000);
+        return node.Figures.CpuSeconds - before < 0.1;
+    }
+
+    private static async Task MeasureColdReadAsync(NumberedLog log, MinioProcess minio)
+    {
+        var segments = (await minio.ListAsync()).FindAll(key => key.EndsWith(".log", StringComparison.Ordinal));
+        var bases = segments.Select(key => long.Parse(Path.GetFileName(key).Split('-')[0], CultureInfo.InvariantCulture)).ToList();
+        var count = bases.Distinct().ElementAt(2);
+        var clock = Stopwatch.StartNew();
+        foreach (var (key, _) in segments.Zip(bases).DistinctBy(segment => segment.Second).Take(2))
+            await minio.DownloadAsync(key);
+        var plain = clock.Elapsed;
+        clock.Restart();
+        log.Read(from: 0, count);
+        var megabytes = count * NumberedLog.RecordBytes / 1e6;
+        Console.WriteLine(
+            $"| a cold reader, to a plain download | 0.8 | {plain / clock.Elapsed:F2}: "
+                + $"{megabytes / clock.Elapsed.TotalSeconds:F0} and {megabytes / plain.TotalSeconds:F0} MB/s |"
+        );
+    }
+
+    private static async Task MeasureProducerAsync(NumberedLog log, LogClusterBroker node)
+    {
+        await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, "tail");
+        var producer = new SteadyProducer(node.Bootstrap, new(RecordsPerSecond: 1_000, Acks.All), _ => new("tail", 0));
+        await RealTime.PassAsync(3_000);
+        producer.Forget();
+        await RealTime.PassAsync(10_000);
+        var alone = producer.Latencies;
+        producer.Forget();
+        log.Read(from: 0, log.Count / 2);
+        producer.Stop();
+        Console.WriteLine(
+            $"| a producer's 99 % beside that reader, to its own | 1.2 | {producer.Latencies.At(0.99) / alone.At(0.99):F1}: "
+                + $"{producer.Latencies.At(0.99):F1} and {alone.At(0.99):F1} ms. The machine delays its thread by {producer.Delays.At(0.99):F1} ms |"
+        );
+    }
+
+    private static async Task MeasureReadersAsync(NumberedLog log, LogClusterBroker node)
+    {
+        node.Restart();
+        await FirstProduce.TimeAsync(() => { }, Port);
+        var (count, clock) = (log.Count / 2 / ReaderCount, Stopwatch.StartNew());
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, ReaderCount)
+                .Select(reader => Task.Factory.StartNew(() => log.Read(reader * count, count), TaskCreationOptions.LongRunning))
+        );
+        Console.WriteLine(
+            $"| {ReaderCount} cold readers at different offsets | {MemoryMegabytes} MiB | {node.Figures.PeakMegabytes:F0} MiB at the peak, "
+                + $"{ReaderCount * count * NumberedLog.RecordBytes / 1e6 / clock.Elapsed.TotalSeconds:F0} MB/s together |"
+        );
+    }
+
+    private static async Task MeasureNewReplicaAsync(string server, LogClusterBroker node, MinioProcess minio)
+    {
+        await using var added = new LogClusterBroker(server, Port + 2) { Settings = SettingsOf(2, minio) };
+        added.Start();
+        using var admin = Harness.Clients.StockClient.Admin(node.Bootstrap);
+        await Wait.UntilAsync(() => admin.GetMetadata(Wait.Patience).Brokers.Count == 2);
+        var clock = Stopwatch.StartNew();
+        await new Tool(
+            Executables.Logctl,
+            "-b",
+            node.Bootstrap,
+            "partitions",
+            "move",
+            NumberedLog.Topic,
+            "--to",
+            "1,2",
+            "--execute"
+        ).RunAsync();
+        await Wait.UntilAsync(
+            () => admin.GetMetadata(NumberedLog.Topic, Wait.Patience).Topics[0].Partitions[0].InSyncReplicas.Length == 2,
+            patience: Wait.LongPatience
+        );
+        Console.WriteLine(
+            $"| a new replica in sync | 10 s | {clock.Elapsed.TotalSeconds:F1} s, for {added.BytesOf($"{NumberedLog.Topic}-0") / 1e6:F0} MB |"
+        );
+    }
+}
