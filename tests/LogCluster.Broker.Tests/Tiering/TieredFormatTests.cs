@@ -9,7 +9,6 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Settings;
 using LogCluster.Records;
 using LogCluster.Simulation;
-using LogCluster.Simulation.Buckets;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Tiering.Objects;
@@ -84,8 +83,8 @@ public sealed class TieredFormatTests
     [InlineData(true)]
     public void A_segment_is_read_in_pieces_of_whole_batches(bool isCompressed)
     {
-        var (world, objects, segment) = (new SimulatedWorld(1), new SimulatedBucket(), Started()[1]);
-        var machine = world.AddNode("node");
+        var (world, segment) = (new SimulatedWorld(1), Started()[1]);
+        var (objects, machine) = (world.Bucket, world.AddNode("node"));
         foreach (var (key, content) in Files)
             objects.Objects[key] = content;
         if (isCompressed)

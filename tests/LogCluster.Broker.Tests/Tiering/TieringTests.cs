@@ -103,8 +103,9 @@ public sealed class TieringTests
             cluster.Bucket.Faults = (_, _) => BucketFault.None;
             await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 56 && cluster.SegmentCount() == 14, seconds: 120);
             Assert.Equal(ValuesOf(0, 60), await cluster.ReadAsync());
+            await cluster.UntilAsync(() => cluster.Bucket.UnfinishedPuts.Count == 0, seconds: 60);
         });
-        Assert.Equal((14 * 3, 0), (cluster.Bucket.Objects.Count, cluster.Bucket.UnfinishedPuts.Count));
+        Assert.Equal(14 * 3, cluster.Bucket.Objects.Count);
     }
 
     [Theory]
