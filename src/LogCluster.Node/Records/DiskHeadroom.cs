@@ -7,7 +7,8 @@ namespace LogCluster.Node.Records;
 
 /// <summary>
 /// Stops the publishers of messages that will be forwarded, before the disk is full. Such a message leaves only after it has been written
-/// again, so a backlog that took the last byte would never drain. Thread-safe.
+/// again, so a backlog that took the last byte would never drain. Large messages of AMQP stop there too, so that small ones go on.
+/// Thread-safe.
 /// </summary>
 /// <param name="pendingBytesOf">The messages that wait in a partition of an exchange; 0 for any other.</param>
 public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partition, long> pendingBytesOf, ILogger logger)
@@ -30,7 +31,8 @@ public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partiti
     [LoggerMessage(
         EventId = EventIds.HeadroomReached,
         Level = LogLevel.Warning,
-        Message = "The publishers of {Partition} wait, because the rest of the disk of {Directory} is needed to forward its messages"
+        Message = "The publishers of {Partition} wait, because the rest of the disk of {Directory} "
+            + "is kept for small messages and for forwarding"
     )]
     private static partial void LogHeadroomReached(ILogger logger, TopicPartition partition, string directory);
 }

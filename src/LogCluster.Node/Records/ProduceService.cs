@@ -193,7 +193,7 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     /// <summary>The caller for which the <see cref="ProduceRouter"/> of another node sends the call. It counts only from a node.</summary>
     public Caller? OnBehalfOf { get; init; }
 
-    /// <summary>The records will be forwarded, so the <see cref="DiskHeadroom"/> may refuse them with KAFKA_STORAGE_ERROR.</summary>
+    /// <summary>The <see cref="DiskHeadroom"/> may refuse the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }
 
     internal BatchWriter Writer { get; set; }

@@ -150,6 +150,11 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>A batch is in memory twice while it is under way: as it was built, and in its request.</summary>
     private const int CopyCount = 2;
 
+    /// <summary>
+    /// A burst of larger messages would fill the disk before the finished ones are removed, and so stop all other queues.
+    /// </summary>
+    private const int LargeMessageBytes = 1 << 20;
+
     private readonly MemoryBudget _budget = node.Budgets.AmqpBatches.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal);
     private long? _producerId;
     private int _sequence;
@@ -231,8 +236,9 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         var headers = new List<RecordHeader>();
         foreach (var publication in batch)
             MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
+        var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
         return await Node.Writes.WriteAsNodeAsync(
-            new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = Forwards }
+            new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = leavesHeadroom }
         );
     }
 }

@@ -46,6 +46,25 @@ public sealed class AmqpDiskTests
         broker.Failures.Clear();
     }
 
+    [Fact]
+    public void Large_messages_leave_room_for_small_ones()
+    {
+        using var broker = AmqpNodes.One(Settings);
+        Limit(broker.Machine.Disk);
+        broker.RunAmqp(async quiet =>
+        {
+            var rude = await broker.OpenAmqpAsync();
+            await rude.DeclareAsync("films");
+            Task<bool> waiting;
+            do
+            {
+                waiting = rude.PublishAsync("", "films", new string('x', 1_100_000));
+            } while (await Task.WhenAny(waiting, broker.Delay(Moment)) == waiting);
+            await quiet.FillAsync(await quiet.DeclareAsync("jobs"), Large);
+        });
+        Assert.Empty(broker.Failures);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
