@@ -213,6 +213,19 @@ public sealed class OldDamageTests
         Assert.Empty(damaged);
     }
 
+    [Fact]
+    public void A_scrub_lets_go_of_a_segment_that_is_deleted_meanwhile()
+    {
+        using var scrub = LogScrub.Run(_test.Log, offset => Assert.Fail($"damage at {offset}")).GetEnumerator();
+        Assert.True(scrub.MoveNext());
+        _test.Log.Retention.AdvanceLogStartOffset(_test.Log.LogEndOffset / 2);
+        Assert.True(_test.Log.Retention.DeleteOldSegments(_test.Log.LogEndOffset, _test.NowMs) > 0);
+
+        Assert.True(scrub.MoveNext());
+        _test.Log.Retention.PurgeDeleted(long.MaxValue);
+        Assert.DoesNotContain(_test.Files, name => name.EndsWith(".deleted", StringComparison.Ordinal));
+    }
+
     private List<long> Scrub()
     {
         var damaged = new List<long>();

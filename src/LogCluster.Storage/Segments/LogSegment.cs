@@ -106,6 +106,9 @@ internal sealed class LogSegment
 
     public bool IsLeased => (Volatile.Read(ref _leases) & ~Retired) != 0;
 
+    /// <summary>It has left its log. Its files stay on the disk for as long as somebody holds a lease.</summary>
+    public bool IsRetired => (Volatile.Read(ref _leases) & Retired) != 0;
+
     public IDiskFile File
     {
         get

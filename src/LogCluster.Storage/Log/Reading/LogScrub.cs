@@ -32,8 +32,16 @@ public static class LogScrub
             try
             {
                 using var checker = new BatchChecker(view, index, 0, segment.BaseOffset, log.LeaderEpochs);
-                for (var position = 0; checker.MoveNext(); position = checker.Position)
+                for (var position = 0; !segment.IsRetired && checker.MoveNext(); position = checker.Position)
                     yield return checker.Position - position;
+
+                // The rest of a deleted segment would take minutes, in which a full disk cannot be freed.
+                if (segment.IsRetired)
+                {
+                    gaplessFrom = offset;
+                    continue;
+                }
+
                 if (checker.NextOffset == offset)
                     log.AdoptGapless(gaplessFrom, offset);
                 else
