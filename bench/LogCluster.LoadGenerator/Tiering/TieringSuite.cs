@@ -45,7 +45,7 @@ internal static class TieringSuite
         Console.WriteLine(
             $"| {gigabytes:F0} GB through {DiskMegabytes / 1000} GB of disk, with {KillCount} kills | | {clock.Elapsed.TotalSeconds:F0} s |"
         );
-        await Wait.UntilAsync(() => Directory.GetFiles($"{disk.Path}/data/{NumberedLog.Topic}-0", "*.log").Length <= 4 && IsCopied(node));
+        await UntilCopiedAsync($"{disk.Path}/data/{NumberedLog.Topic}-0", minio);
         log.Read(from: 0, log.Count);
         Console.WriteLine("| read back | byte for byte | equal |");
         await MeasureColdReadAsync(log, minio);
@@ -85,12 +85,15 @@ internal static class TieringSuite
         await writing;
     }
 
-    /// <summary>A node that copies is busy.</summary>
-    private static bool IsCopied(LogClusterBroker node)
+    private static async Task UntilCopiedAsync(string directory, MinioProcess minio)
     {
-        var before = node.Figures.CpuSeconds;
-        RealTime.Pass(2_000);
-        return node.Figures.CpuSeconds - before < 0.1;
+        var lastSealed = Path.GetFileNameWithoutExtension(
+            Directory.GetFiles(directory, "*.log").Order(StringComparer.Ordinal).SkipLast(1).LastOrDefault()
+        );
+        await Wait.ForAsync(minio.ListAsync, keys => lastSealed is null || keys.Exists(IsItsManifest), Wait.LongPatience);
+
+        bool IsItsManifest(string key) =>
+            key.Contains($"/{lastSealed}-", StringComparison.Ordinal) && key.EndsWith(".rsm-manifest", StringComparison.Ordinal);
     }
 
     private static async Task MeasureColdReadAsync(NumberedLog log, MinioProcess minio)
