@@ -289,10 +289,25 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
                 self,
                 "Unexpected broker id, expected {0}, but received {1}"
             ),
+            ConfigResource.TopicType when TopicConfigs.TurnsTieringOn(change.Written) && queues.OwnsTopic(name) => FaultOfTiering(name),
             ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType => null,
             _ => UnknownType(type),
         };
     }
+
+    /// <summary>
+    /// The group of a queue has the name of its topic. Only brokers know declarations, and they check before they forward.
+    /// </summary>
+    private Fault? FaultOfTiering(string topic) =>
+        queues.Find(topic) switch
+        {
+            { ObstacleToTiering: { } obstacle } => new(
+                ErrorCode.InvalidConfig,
+                $"{topic} cannot have remote.storage.enable, because {obstacle}."
+            ),
+            null when !isController => new(ErrorCode.RequestTimedOut, $"This broker does not know the queue of {topic} yet."),
+            _ => null,
+        };
 
     private static Fault UnknownType(sbyte type) => new(ErrorCode.InvalidRequest, $"Unknown resource type {type}");
 }

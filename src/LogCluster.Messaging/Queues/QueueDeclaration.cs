@@ -36,6 +36,14 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>It has no consumers, and all its messages leave as dead letters do.</summary>
     public bool ForwardsAll { get; init; }
 
+    /// <summary>
+    /// Why its topic cannot be tiered, as the end of a sentence; null if it can. Each new leader would download the whole backlog.
+    /// </summary>
+    public string? ObstacleToTiering =>
+        PriorityMax > 0 ? "a queue with priorities must scan its whole backlog"
+        : Length is not null ? "a queue with a limit of its length must scan its whole backlog"
+        : null;
+
     /// <summary>INVALID_CONFIG if a new value for a key of its group contradicts it, and so would have no effect.</summary>
     public Fault? FaultOfGroupKeys(IEnumerable<(string Key, string? Value)> values)
     {

@@ -31,6 +31,9 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// <summary>The last download whose monitor it waits on.</summary>
     private OffsetMonitor? _loading;
 
+    /// <summary>A read has missed records that are on their way from the bucket.</summary>
+    public bool IsLoading => _loading is { Current: 0, IsClosed: false };
+
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
 
     /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
@@ -134,8 +137,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     private PooledBuffer? ReadFrom(long offset, ScanSettings settings, out PartitionRead read)
     {
         read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
-        if (read.Loading is { } loading && Interlocked.Exchange(ref _loading, loading) != loading)
-            _ = loading.Register(1, loaded);
+        Watch(read.Loading);
         using var slice = read.Slice;
         if (slice is null)
             return null;
@@ -150,6 +152,12 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             bytes.Dispose();
             throw;
         }
+    }
+
+    private void Watch(OffsetMonitor? loading)
+    {
+        if (loading is not null && Interlocked.Exchange(ref _loading, loading) != loading)
+            _ = loading.Register(1, loaded);
     }
 
     private ErrorCode ReportDamage(long offset)
@@ -273,6 +281,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
                 for (var offset = first; offset < end; )
                 {
                     var read = partition.Log.Read(offset, batchBytes, end);
+                    Watch(read.Loading);
                     if (read.Error != ErrorCode.None)
                         return null;
                     if (read.Slice is null)

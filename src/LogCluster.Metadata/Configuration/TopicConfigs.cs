@@ -7,6 +7,8 @@ namespace LogCluster.Metadata.Configuration;
 /// <summary>The configuration of one topic: its own values, then those of the node, then the defaults. Immutable.</summary>
 public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDictionary<string, string> overrides)
 {
+    private const string TieringKey = "remote.storage.enable";
+
     public static readonly ImmutableSortedDictionary<string, string> NoOverrides = ImmutableSortedDictionary.Create<string, string>(
         StringComparer.Ordinal
     );
@@ -86,7 +88,11 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     }
 
     /// <summary>Whether brokers move old segments of a topic with these settings to tiered storage (KIP-405).</summary>
-    public static bool IsTiered(IReadOnlyDictionary<string, string> overrides) => IsOn(overrides, "remote.storage.enable");
+    public static bool IsTiered(IReadOnlyDictionary<string, string> overrides) => IsOn(overrides, TieringKey);
+
+    /// <summary>Whether one of these new values makes a topic <see cref="IsTiered"/>.</summary>
+    public static bool TurnsTieringOn(IEnumerable<(string Key, string? Value)> values) =>
+        values.Any(setting => setting.Key == TieringKey && bool.TryParse(setting.Value, out var isOn) && isOn);
 
     /// <summary>
     /// Refuses, with one sentence, a change that would make brokers drop the remote records of a topic unasked (KIP-950).

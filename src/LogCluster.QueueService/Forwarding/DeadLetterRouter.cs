@@ -250,8 +250,16 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private long Work()
     {
         RetryDenied();
-        if (NextRouteMs() <= Node.MonotonicMs)
-            RouteSome();
+        try
+        {
+            if (NextRouteMs() <= Node.MonotonicMs)
+                RouteSome();
+        }
+        catch (IOException) when (store.HasRemotePart)
+        {
+            _routeAtMs = Node.MonotonicMs + RetryPauseMs;
+        }
+
         if (Steps.RunAll())
             _window.Dead.HasChanges = true;
         var dueMs = _denied.Count > 0 ? Math.Max(_denial.RetryAtMs, Node.MonotonicMs + MetadataCheckMs) : long.MaxValue;

@@ -26,6 +26,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private const int RereadAfterMs = 1_000;
 
+    /// <summary>basic.get waits so long for a download, and then says that the queue is empty.</summary>
+    private const int DownloadPatienceMs = 5_000;
+
     private static int DeliveriesPerTurn => Knob.Of(1_024);
 
     private static int DeliveryTurnBytes => Knob.Of(512 << 10);
@@ -41,6 +44,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
     private readonly List<Delivery> _unread = [];
     private long _rereadAtMs = long.MinValue;
+
+    /// <summary>The last read has missed a download, whose end also ends the pause.</summary>
+    private bool _rereadsAfterDownload;
+    private long _patienceEndMs = long.MaxValue;
 
     public int ConsumerCount => _turns.Count;
 
@@ -115,6 +122,14 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
     public GetOutcome TryGet(QueueUpdate request)
     {
+        var outcome = TryAnswer(request);
+        _patienceEndMs =
+            outcome == GetOutcome.WaitsForDownload ? Math.Min(_patienceEndMs, node.MonotonicMs + DownloadPatienceMs) : long.MaxValue;
+        return outcome;
+    }
+
+    private GetOutcome TryAnswer(QueueUpdate request)
+    {
         if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
             return GetOutcome.Answered;
         var outcome = store.Drive(window => ChooseOne(window, channel));
@@ -127,6 +142,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         ReadAndReport();
         if (hasChosen && report.Deliveries.Count == 0 && node.MonotonicMs >= _rereadAtMs)
             return GetOutcome.MustReadOn;
+        if (report.Deliveries.Count == 0 && (store.IsLoading || _rereadsAfterDownload) && node.MonotonicMs < _patienceEndMs)
+            return GetOutcome.WaitsForDownload;
         report.ReadyCount = store.Drive(window => window.ReadyCount);
         return GetOutcome.Answered;
     }
@@ -168,7 +185,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>When it has work without any other cause, on the monotonic clock.</summary>
     public long NextDueMs() =>
         Math.Min(
-            _rereadAtMs > node.MonotonicMs ? _rereadAtMs : long.MaxValue,
+            Math.Min(IfAhead(_rereadAtMs), IfAhead(_patienceEndMs)),
             _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue
         );
 
@@ -199,6 +216,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         if (_reports is [.., var (channel, report)] && channel.Open.Report != report)
             SendReports(links);
     }
+
+    private long IfAhead(long monotonicMs) => monotonicMs > node.MonotonicMs ? monotonicMs : long.MaxValue;
 
     private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
     {
@@ -258,6 +277,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private bool Choose(DeliveryWindow window)
     {
         WaitsForMark = false;
+        FollowDownload();
         window.Consumers.Exist = ConsumerCount > 0;
         var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
         var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
@@ -284,6 +304,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private GetOutcome ChooseOne(DeliveryWindow window, AttachedChannel channel)
     {
+        FollowDownload();
         if (!MayDeliver(window))
             return GetOutcome.Answered;
         var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
@@ -293,6 +314,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             return GetOutcome.WaitsForMark;
         Deliver(window, record, channel, consumer: null);
         return GetOutcome.Answered;
+    }
+
+    private void FollowDownload()
+    {
+        if (_rereadsAfterDownload && !store.IsLoading)
+            (_rereadAtMs, _rereadsAfterDownload) = (long.MinValue, false);
     }
 
     private bool MayDeliver(DeliveryWindow window) => !window.Settings.IsHeld && node.MonotonicMs >= _rereadAtMs;
@@ -313,7 +340,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             return;
         var messages = store.Read(_unread.ConvertAll(delivery => delivery.Record));
         if (messages.Count == 0)
-            _rereadAtMs = node.MonotonicMs + RereadAfterMs;
+            (_rereadAtMs, _rereadsAfterDownload) = (node.MonotonicMs + RereadAfterMs, store.IsLoading);
         for (var i = 0; i < _unread.Count; i++)
         {
             var (record, channel, consumer, _, shownCount) = _unread[i];
@@ -389,4 +416,7 @@ internal enum GetOutcome
 
     /// <summary>The store wakes the leader when the delivery mark is stored.</summary>
     WaitsForMark,
+
+    /// <summary>The store wakes the leader when the next message has come from the bucket.</summary>
+    WaitsForDownload,
 }

@@ -18,6 +18,12 @@ internal interface IQueueStore
     /// <summary>Its log is on a disk that is short of space.</summary>
     bool IsShortOfSpace => false;
 
+    /// <summary>Its first messages are only in the bucket. A read of them may fail although the log is sound.</summary>
+    bool HasRemotePart => false;
+
+    /// <summary>A fill or a read has missed messages that are on their way from the bucket. It wakes the leader when that ends.</summary>
+    bool IsLoading => false;
+
     /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
     int LeaderEpoch { get; }
 

@@ -30,6 +30,10 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public bool IsShortOfSpace => node.Partitions.Directories.Of(Log).IsShortOfSpace;
 
+    public bool HasRemotePart => Log.View.HasRemotePart;
+
+    public bool IsLoading => share.Log.IsLoading;
+
     public int LeaderEpoch => share.Epoch.Value;
 
     public long EndOffset => Log.LogEndOffset;

@@ -1,4 +1,6 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
@@ -104,7 +106,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             .Policies.FirstOrDefault(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name))
             ?.Record.Id
             ?? node.NewId();
-        return Create(policy.Id, policy.Owner, policy);
+        return RefusalForTiering(policy.Id, policy) ?? Create(policy.Id, policy.Owner, policy);
     }
 
     public ChangeResult? Remove(TopologyRemoval removal, NodeId sender)
@@ -129,6 +131,8 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 Unbind(binding);
                 break;
             case null when State.Policies.Any(policy => policy.Record.Id == removal.Id):
+                if (RefusalForTiering(removal.Id, replacement: null) is { } refusal)
+                    return refusal;
                 Write(removal.Id, null);
                 break;
         }
@@ -167,6 +171,32 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             bindings.ForEach(Unbind);
             left -= bindings.Count;
         }
+    }
+
+    /// <summary>Refuses to give a tiered queue a limit of its length. The end of a policy may do that too, by uncovering another.</summary>
+    private ChangeResult? RefusalForTiering(Uuid policyId, PolicyRecord? replacement)
+    {
+        var tiered = State
+            .Queues.Where(queue => queue.Record.OwnsTopic && queue.Options.Declaration.ObstacleToTiering is null)
+            .Where(queue => TopicConfigs.IsTiered(node.Image.ConfigsOf(ConfigResource.Topic(queue.Record.Topic))))
+            .ToList();
+        if (tiered.Count == 0)
+            return null;
+        var policies = State.Policies.Where(policy => policy.Record.Id != policyId).ToList();
+        if (replacement is not null)
+            policies.Add(new(replacement));
+        foreach (var queue in tiered.Select(known => new AmqpQueue(known.Record)))
+        {
+            foreach (var policy in policies.Where(policy => policy.Claims(queue)))
+                queue.Follow(policy);
+            if (queue.Options.Declaration.ObstacleToTiering is { } obstacle)
+                return Refusal(
+                    ReplyCode.PreconditionFailed,
+                    $"policy '{queue.Policy?.Record.Name}' cannot apply to {queue}, whose topic has remote.storage.enable: {obstacle}"
+                );
+        }
+
+        return null;
     }
 
     private void Unbind(AmqpBinding binding)

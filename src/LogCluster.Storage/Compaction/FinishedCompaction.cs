@@ -48,10 +48,13 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
 
     /// <summary>
     /// Rewrites the segments from the first open record on. Yields after each step with the number of bytes that it read, so that the
-    /// caller may pause or stop. Throws <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a damaged log.
+    /// caller may pause or stop. Throws <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a damaged log. It leaves a
+    /// tiered log alone, whose segments must end where their copies do.
     /// </summary>
     public IEnumerable<int> Run(IFinishedRecords finished, FinishedLimits limits)
     {
+        if (log.Config.IsTiered)
+            yield break;
         var truncations = log.Swaps.Truncations;
         var rule = new Rule(finished, EndOffsetOf(finished, limits), log.LeaderEpochs);
         for (var offset = Math.Max(finished.StartOffset, log.LocalStartOffset); offset < rule.EndOffset && !log.IsMoving; )

@@ -3,6 +3,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Runtime;
 using LogCluster.Simulation;
+using LogCluster.Simulation.Buckets;
 
 namespace LogCluster.Broker.Tests.Support;
 
@@ -50,6 +51,9 @@ internal sealed class TestBroker : IDisposable
     /// <summary>Of the process, from the next <see cref="Start"/> on.</summary>
     public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
+    /// <summary>What an address with s3:// leads to.</summary>
+    public SimulatedBucket Bucket { get; } = new();
+
     public SimulatedNode Machine => _machine;
 
     /// <summary>What parts of the node reported and recovered from. A test that causes failures clears it.</summary>
@@ -65,6 +69,7 @@ internal sealed class TestBroker : IDisposable
         Node = new BrokerNode(_config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log), _meters)
         {
             Limits = Limits,
+            OpenS3 = _ => Bucket.Open(_machine),
             Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}") },
         };
         World.RunUntil(_machine.Run(() => Node.StartAsync("/")), Limit, "The start");
