@@ -109,7 +109,8 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
             throw new BrokerConfigurationException($"{UrlKey} must be s3://BUCKET/PREFIX, or a directory.");
         if (url.IsFile)
             return new(S3: null, url.LocalPath, "");
-        if (url.UserInfo.Length > 0)
+        // A secret key may have a slash, and would then pass for a part of the prefix.
+        if (text.Contains('@', StringComparison.Ordinal))
             throw new BrokerConfigurationException($"{UrlKey} must have no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
         var (endpoint, region) = ((Uri?)null, (string?)null);
         foreach (var option in url.Query.TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries))
@@ -123,9 +124,7 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
                     region = value;
                     break;
                 default:
-                    throw new BrokerConfigurationException(
-                        $"{UrlKey} has the option {option.Split('=')[0]}; it takes endpoint and region."
-                    );
+                    throw new BrokerConfigurationException($"{UrlKey} takes only the options endpoint and region.");
             }
         }
 

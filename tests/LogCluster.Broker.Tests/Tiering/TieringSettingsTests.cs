@@ -28,7 +28,11 @@ public sealed class TieringSettingsTests
     [Theory]
     [InlineData("gs://old")]
     [InlineData("s3://id:secret@old")]
+    [InlineData("s3://id:/secret@old")]
+    [InlineData("s3://id:1?secret@old")]
     [InlineData("s3://old?password=secret")]
+    [InlineData("s3://old?secret")]
+    [InlineData("s3://old?endpoint=https://id:secret@store")]
     public void A_wrong_address_is_refused_without_its_secret(string url)
     {
         var config = NodeConfig.Of(("logcluster.remote.log.storage.url", url));
