@@ -41,7 +41,7 @@ internal sealed class KafkaApis(
             .. OfTransactions(),
             new MetadataHandler(services.Topics, _metadata, _advertised, config, clusterId),
             new DescribeTopicPartitionsHandler(_metadata, config),
-            new DescribeLogDirsHandler(replicas.Partitions),
+            new DescribeLogDirsHandler(replicas.Partitions, config.FollowerFetchLastTieredOffsetEnable),
             new AlterReplicaLogDirsHandler(services.Partitions, replicas.Partitions, replicas.Replication.Moves),
             new DescribeClientQuotasHandler(_metadata),
         ];

@@ -58,7 +58,15 @@ public static class FindingText
                 + $"with {Units.Size(f.Disk.FreeBytes ?? 0)} free",
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")
-                + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full"),
+                + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full")
+                + (f.RemoteBytes is { } remoteBytes ? $"; the bucket has {Units.Size(remoteBytes)}" : ""),
+            Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",
+            Finding.DiskAwaitsBucket f => $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} that the bucket lacks"
+                + (
+                    f.SecondsLeft is { } seconds
+                        ? $"; at {Units.Size(f.BytesPerSecond)} a second its disk is full in {Units.Duration(seconds)}"
+                        : "; that does not grow now"
+                ),
             Finding.CertificatesValid f => $"the certificates of this listener are valid until {f.Until:u}",
             Finding.CertificateExpiring f =>
                 $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",

@@ -87,7 +87,14 @@ public abstract record Finding
 
     public sealed record LogsTruncated(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
 
-    public sealed record DisksInOrder(int Count, double? FullestPercent) : Finding;
+    /// <param name="Problem">That of the first partition.</param>
+    public sealed record BucketFailing(NodeId Broker, IReadOnlyList<TopicPartition> Partitions, string Problem) : Finding;
+
+    /// <param name="SecondsLeft">Until the disk is full, if the bucket stays as it is; null while nothing arrives.</param>
+    public sealed record DiskAwaitsBucket(LogDirectoryInfo Disk, long UncopiedBytes, long BytesPerSecond, double? SecondsLeft) : Finding;
+
+    /// <param name="RemoteBytes">Null without tiered logs.</param>
+    public sealed record DisksInOrder(int Count, double? FullestPercent, long? RemoteBytes) : Finding;
 
     public sealed record CertificatesValid(DateTimeOffset Until) : Finding;
 

@@ -115,7 +115,8 @@ public static class NodeChecks
         }
 
         var fullest = directories.Max(directory => directory.UsedPercent);
-        return (new Finding.DisksInOrder(directories.Count, fullest), problems);
+        problems.AddRange(BucketChecks.FindProblems(directories));
+        return (new Finding.DisksInOrder(directories.Count, fullest, BucketChecks.RemoteBytesOf(directories)), problems);
     }
 
     /// <summary>The certificates that brokers show to this client. One with a short life is a problem only in its last quarter.</summary>

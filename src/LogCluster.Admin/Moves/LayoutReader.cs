@@ -13,10 +13,7 @@ public static class LayoutReader
         var underWay = await admin.Reassignments.ListAsync();
         var leaving = underWay.ToDictionary(move => move.Partition, move => move.Removing);
         var brokers = await admin.Nodes.DescribeBrokersAsync();
-        var sizes = (await admin.Directories.DescribeAsync())
-            .SelectMany(directory => directory.Logs)
-            .GroupBy(log => log.Partition)
-            .ToDictionary(logs => logs.Key, logs => logs.Max(log => log.Bytes));
+        var sizes = (await admin.Directories.DescribeAsync()).SelectMany(directory => directory.Logs).ToLookup(log => log.Partition);
         var places = (await admin.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
         // The layout says which brokers are out of service.
         admin.Cluster.Gaps.Take();
@@ -33,10 +30,12 @@ public static class LayoutReader
                     .. places.Select(place => new PartitionReplicas(
                         place.Id,
                         [.. place.Info.Replicas.Except(leaving.GetValueOrDefault(place.Id, []))],
-                        sizes.GetValueOrDefault(place.Id)
+                        sizes[place.Id].Max(log => (long?)log.Bytes) ?? 0
                     )
                     {
                         HasLeader = place.Info.Leader != NodeId.None,
+                        UncopiedBytes = sizes[place.Id]
+                            .Max(log => log.Tier is { SkipsCopied: true } ? log.Tier.UncopiedBytes : (long?)null),
                     }),
                 ]
             ),

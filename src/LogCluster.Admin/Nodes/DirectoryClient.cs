@@ -25,6 +25,10 @@ public sealed class DirectoryClient(Cluster cluster)
         return [.. directories.SelectMany(found => found)];
     }
 
+    /// <summary>The replicas of tiered logs. Empty on Apache Kafka, and without DESCRIBE on the cluster.</summary>
+    public async Task<List<LogSize>> ListTieredAsync() =>
+        [.. (await DescribeAsync().IfAllowedAsync() ?? []).SelectMany(directory => directory.Logs).Where(log => log.Tier is not null)];
+
     /// <summary>Begins to move replicas of a broker to another of its log directories, and returns the error of each.</summary>
     public async Task<Dictionary<TopicPartition, ErrorCode>> MoveAsync(NodeId broker, string path, IEnumerable<TopicPartition> partitions)
     {
@@ -59,6 +63,7 @@ public sealed class DirectoryClient(Cluster cluster)
                         Damage = partition.DamagedOffset < 0 ? null : (partition.DamagedOffset, partition.DamagedFile),
                         IsFuture = partition.IsFutureKey,
                         WasTruncated = partition.WasTruncated,
+                        Tier = TierOf(partition),
                     })
                 ),
             ]
@@ -66,6 +71,16 @@ public sealed class DirectoryClient(Cluster cluster)
         {
             IsCordoned = result.IsCordoned,
         };
+
+    private static TierSize? TierOf(DescribeLogDirsResponse.DescribeLogDirsPartition log) =>
+        log.RemoteBytes < 0
+            ? null
+            : new(log.RemoteBytes, log.UncopiedBytes, log.UncopiedBytesPerSecond)
+            {
+                Problem = log.BucketProblem is "" ? null : log.BucketProblem,
+                IsCopyBehind = log.IsCopyBehind,
+                SkipsCopied = log.SkipsCopied,
+            };
 }
 
 /// <summary>A log directory of a broker. The sizes of the disk are null before Kafka 3.3.</summary>
@@ -103,4 +118,21 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
 
     /// <summary>The last start of a node of LogCluster has truncated it at a damaged batch.</summary>
     public bool WasTruncated { get; init; }
+
+    /// <summary>Null unless the log is tiered, on a node of LogCluster.</summary>
+    public TierSize? Tier { get; init; }
+}
+
+/// <summary>What the bucket has of a replica, and what it lacks. Segments that are in the bucket may also be on disk.</summary>
+/// <param name="UncopiedBytesPerSecond">How fast the part that it lacks has grown in the last minutes.</param>
+public sealed record TierSize(long RemoteBytes, long UncopiedBytes, long UncopiedBytesPerSecond)
+{
+    /// <summary>The trouble with the bucket, as the end of a sentence; null without any.</summary>
+    public string? Problem { get; init; }
+
+    /// <summary>The problem holds up the copies. Only the leader says so.</summary>
+    public bool IsCopyBehind { get; init; }
+
+    /// <summary>New replicas leave out what the bucket has (KIP-1023).</summary>
+    public bool SkipsCopied { get; init; }
 }

@@ -13,10 +13,14 @@ public static class TopicSurvey
         var ends = await admin.Offsets.FindKnownAsync(places, OffsetClient.Latest);
         var starts = await admin.Offsets.FindKnownAsync(places.Where(place => ends.ContainsKey(place.Id)), OffsetClient.Earliest);
         var directories = withSizes ? await admin.Directories.DescribeAsync().IfAllowedAsync() : null;
-        var sizes = (directories ?? []).SelectMany(directory => directory.Logs).ToLookup(log => log.Partition, log => (long?)log.Bytes);
+        var sizes = (directories ?? []).SelectMany(directory => directory.Logs).ToLookup(log => log.Partition);
         return [.. topics.Select(topic => new TopicExtent(topic, [.. topic.Places.Select(ExtentOf)]))];
 
-        PartitionExtent ExtentOf(PartitionPlace place) => new(place, Find(starts, place), Find(ends, place), sizes[place.Id].Max());
+        PartitionExtent ExtentOf(PartitionPlace place) =>
+            new(place, Find(starts, place), Find(ends, place), sizes[place.Id].Max(log => (long?)log.Bytes))
+            {
+                RemoteBytes = sizes[place.Id].Max(log => log.Tier?.RemoteBytes),
+            };
     }
 
     private static long? Find(SortedDictionary<TopicPartition, ListedOffset> offsets, PartitionPlace place) =>
@@ -30,6 +34,8 @@ public sealed record TopicExtent(TopicInfo Topic, IReadOnlyList<PartitionExtent>
 
     public long? Bytes => Sum(partition => partition.Bytes);
 
+    public long? RemoteBytes => Sum(partition => partition.RemoteBytes);
+
     /// <summary>The number of offsets that were ever written, including deleted ones.</summary>
     public long? Written => Sum(partition => partition.EndOffset);
 
@@ -39,6 +45,9 @@ public sealed record TopicExtent(TopicInfo Topic, IReadOnlyList<PartitionExtent>
 /// <summary>The offsets of a log, and the size of its largest replica. Each is null if it is unknown.</summary>
 public sealed record PartitionExtent(PartitionPlace Place, long? StartOffset, long? EndOffset, long? Bytes)
 {
+    /// <summary>Its size in the bucket; null unless it is tiered.</summary>
+    public long? RemoteBytes { get; init; }
+
     /// <summary>The number of offsets in the log, which is at least the number of records.</summary>
     public long? Records => EndOffset - StartOffset is { } count ? Math.Max(0, count) : null;
 }

@@ -13,7 +13,9 @@ namespace LogCluster.KafkaApi.Cluster;
 /// partitions that are not here. An offline directory has only an error. A log that moves to another directory is in both, there as a
 /// future log.
 /// </summary>
-public sealed class DescribeLogDirsHandler(PartitionTable partitionTable) : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
+/// <param name="skipsCopied">The value of <c>follower.fetch.last.tiered.offset.enable</c>.</param>
+public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool skipsCopied)
+    : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
     /// <summary>The first version with the size of the disk.</summary>
     private const short CapacityVersion = 4;
@@ -81,8 +83,10 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable) : ApiH
             yield return new DescribedLog(move.Target, partition.TopicPartition.Topic, Describe(partition, move));
     }
 
-    private static DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition) =>
-        new()
+    private DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition)
+    {
+        var tier = partition.Log.Config.IsTiered ? partition.Log.Tier.Remote?.Status : null;
+        return new()
         {
             PartitionIndex = partition.TopicPartition.Partition,
             PartitionSize = partition.Log.SizeBytes,
@@ -92,7 +96,14 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable) : ApiH
             WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
             EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
             LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,
+            RemoteBytes = tier?.RemoteBytes ?? -1,
+            UncopiedBytes = tier?.UncopiedBytes ?? 0,
+            UncopiedBytesPerSecond = tier?.UncopiedBytesPerSecond ?? 0,
+            BucketProblem = tier?.Problem ?? "",
+            IsCopyBehind = tier is { IsCopyBehind: true },
+            SkipsCopied = tier is not null && skipsCopied,
         };
+    }
 
     private static bool IsInDoubt(Partition partition) => partition.Leadership is { IsRecovering: true, InSyncReplicas.IsEmpty: true };
 

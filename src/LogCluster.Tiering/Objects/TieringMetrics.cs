@@ -32,7 +32,7 @@ public sealed class TieringMetrics
             "logcluster.remote.failing.partitions",
             () => led().Count(status => status.Problem is not null),
             null,
-            "Partitions that this node leads whose last copy, deletion or read in the bucket has failed."
+            "Partitions that this node leads whose copies, deletions or reads in the bucket fail, or whose copies fall behind."
         );
     }
 

@@ -27,6 +27,8 @@ public sealed class RemoteLog : IRemoteLog
     private readonly string?[] _problems = new string?[3];
 
     private volatile SegmentChain? _chain;
+    private volatile CopyTrend _trend = new();
+    private long _readFailedMs;
 
     public RemoteLog(Partition replica, TieringServices services)
     {
@@ -52,7 +54,15 @@ public sealed class RemoteLog : IRemoteLog
             var (view, copiedEnd) = (Replica.Log.View, Replica.Log.Tier.CopiedEndOffset);
             var remoteBytes = _chain?.Within(view.LogStartOffset, long.MaxValue).Sum(extent => extent.SizeBytes) ?? 0;
             var pendingBytes = Replica.Log.Config.Tier is { IsCopyDisabled: false } ? view.SealedBytesFrom(copiedEnd) : 0;
-            return new(remoteBytes, pendingBytes, Array.Find(_problems, problem => problem is not null));
+            var trend = _trend;
+            var ofCopies = _problems[(int)BucketOperation.Copy]
+                ?? (trend.IsFallingBehind && Replica.IsLeader ? "the copies are slower than the producers" : null);
+            return new(remoteBytes, pendingBytes, ofCopies ?? Array.Find(_problems, problem => problem is not null))
+            {
+                UncopiedBytes = Replica.Log.Tier.UncopiedBytes,
+                UncopiedBytesPerSecond = trend.BytesPerSecond,
+                IsCopyBehind = ofCopies is not null,
+            };
         }
     }
 
@@ -60,8 +70,22 @@ public sealed class RemoteLog : IRemoteLog
     /// <param name="problem">The end of a sentence; null after a success.</param>
     public void Report(BucketOperation operation, string? problem)
     {
+        if (operation == BucketOperation.Read && problem is not null)
+            Volatile.Write(ref _readFailedMs, _services.Time.MonotonicMs());
         if (Interlocked.Exchange(ref _problems[(int)operation], problem) is null && problem is not null && !Replica.IsClosed)
             _services.Logger.LogTieringFailed(Name, problem);
+    }
+
+    /// <summary>
+    /// Updates the <see cref="CopyTrend"/>, and forgets a read that failed a window ago: its reader may never come back. One call at a
+    /// time.
+    /// </summary>
+    public void Observe(bool hasCopyDue, long windowMs)
+    {
+        var monotonicMs = _services.Time.MonotonicMs();
+        _trend = _trend.After(monotonicMs, Replica.Log.Tier.UncopiedBytes, hasCopyDue, windowMs);
+        if (monotonicMs - Volatile.Read(ref _readFailedMs) >= windowMs)
+            Report(BucketOperation.Read, problem: null);
     }
 
     /// <summary>Reads the newest list of segments. Throws <see cref="IOException"/>.</summary>

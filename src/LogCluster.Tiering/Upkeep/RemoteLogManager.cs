@@ -31,6 +31,9 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private const int PauseMsMin = 500;
     private const int PauseMsMax = 30_000;
 
+    /// <summary>Copies that fall behind for so many intervals, five minutes by default, are a problem.</summary>
+    private const int TrendIntervals = 10;
+
     private readonly OffsetMonitor _wakes = new(services.Time);
     private readonly SegmentTransfers _transfers = new(services);
     private readonly DeletedTopics _deleted = new(services);
@@ -156,6 +159,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica));
             if (isIdle)
                 log.HasTransferred = false;
+            Observe(log, log.AwaitsCopy && HasCopyDue(replica));
             if (wasUnknown || !replica.IsLeader || !log.AwaitsCopy)
                 log.Remote.Report(BucketOperation.Copy, problem: null);
             if (log.Deletable.Count == 0)
@@ -166,6 +170,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             // The leaders of that topic are missing for a moment in each fail-over and start.
             if (log.AwaitsCopy && !_wakes.IsClosed)
                 log.Remote.Report(BucketOperation.Copy, e.Message);
+            Observe(log, log.AwaitsCopy);
             log.DueMs = MonotonicMs + Math.Min(IntervalMs, TurnMs);
         }
         catch (Exception e)
@@ -174,6 +179,9 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
                 runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
         }
     }
+
+    private void Observe(TierUpkeep log, bool hasCopyDue) =>
+        log.Remote.Observe(hasCopyDue, TrendIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     private void StartTransfers()
     {

@@ -36,6 +36,8 @@ internal static class Remedies
             Finding.BrokerUnregistered f => Broker(new(f.Id)),
             Finding.DiskFailed f => Broker(f.Disk.Broker),
             Finding.DiskFull f => Broker(f.Disk.Broker),
+            Finding.BucketFailing f => Broker(f.Broker),
+            Finding.DiskAwaitsBucket f => Broker(f.Disk.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],
             Finding.MessagesWait f => [.. ForWait(f.Work, f.Reason), Show(f.Work)],

@@ -38,7 +38,13 @@ internal static class TopicApi
         session.ViewAsync($"topic {topic}", async admin =>
         {
             var extent = (await TopicSurvey.RunAsync(admin, [await admin.Cluster.RequireTopicAsync(topic)]))[0];
-            return new TopicDetails($"{extent.Topic.Id}", extent.Records, extent.Bytes, [.. extent.Partitions.Select(RowOf)]);
+            return new TopicDetails(
+                $"{extent.Topic.Id}",
+                extent.Records,
+                extent.Bytes,
+                extent.RemoteBytes,
+                [.. extent.Partitions.Select(RowOf)]
+            );
         });
 
     private static PartitionRow RowOf(PartitionExtent extent)
@@ -52,7 +58,8 @@ internal static class TopicApi
             extent.StartOffset,
             extent.EndOffset,
             extent.Records,
-            extent.Bytes
+            extent.Bytes,
+            extent.RemoteBytes
         );
     }
 
@@ -101,7 +108,8 @@ internal static class TopicApi
 /// <summary>A topic to create. Null stands for the default of the cluster.</summary>
 public sealed record NewTopic(string Name, int? Partitions = null, short? Replicas = null, Dictionary<string, string>? Config = null);
 
-public sealed record TopicDetails(string Id, long? Records, long? Bytes, PartitionRow[] Partitions);
+/// <summary>The bytes are on disk. Only a tiered topic has remote bytes, which are in the bucket.</summary>
+public sealed record TopicDetails(string Id, long? Records, long? Bytes, long? RemoteBytes, PartitionRow[] Partitions);
 
 /// <summary>The replicas and the log of one partition. The leader is -1 if there is none.</summary>
 public sealed record PartitionRow(
@@ -112,7 +120,8 @@ public sealed record PartitionRow(
     long? StartOffset,
     long? EndOffset,
     long? Records,
-    long? Bytes
+    long? Bytes,
+    long? RemoteBytes
 );
 
 public sealed record RatePoint(long AtMs, double RecordsPerSecond);

@@ -41,7 +41,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
         var csv = (await Logctl.RunAsync($"topics describe {name} -o csv")).Succeeded().Lines;
         Assert.Equal(
             "topic,partition,leader,leaderEpoch,replicas,isr,elr,offline,logStartOffset,logEndOffset"
-                + ",lastRemoval,removedOffsets,removedBecause",
+                + ",lastRemoval,removedOffsets,removedBecause,localBytes,remoteBytes",
             csv[0]
         );
         Assert.Equal(3, csv.Length);

@@ -30,6 +30,9 @@ public sealed record BrokerPlace(int Id, string Rack, bool IsInService);
 /// <param name="Bytes">The size of one replica; 0 if unknown.</param>
 public sealed record PartitionReplicas(TopicPartition Id, IReadOnlyList<int> Replicas, long Bytes)
 {
+    /// <summary>What a new replica fetches, if it leaves out what the bucket has; null if it fetches all.</summary>
+    public long? UncopiedBytes { get; init; }
+
     /// <summary>False while no replica can serve the records that a new one would copy.</summary>
     public bool HasLeader { get; init; } = true;
 }
@@ -42,7 +45,7 @@ public sealed record ReplicaMove(PartitionReplicas Partition, IReadOnlyList<int>
     public IEnumerable<int> Removing => Partition.Replicas.Except(Target);
 
     /// <summary>The bytes to copy.</summary>
-    public long Bytes => Adding.Count() * Partition.Bytes;
+    public long Bytes => Adding.Count() * (Partition.UncopiedBytes ?? Partition.Bytes);
 }
 
 /// <summary>The load of a broker. It leads the partitions of which it is the preferred leader.</summary>

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
 using LogCluster.Admin.Topics;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -97,6 +98,7 @@ internal static class TopicsDescribeCommand
     ];
     private static readonly string[] TimedColumns = ["offset"];
     private static readonly string[] RemovalColumns = ["lastRemoval", "removedOffsets", "removedBecause"];
+    private static readonly string[] TierColumns = ["localBytes|on disk", "remoteBytes|in bucket"];
 
     public static LogctlCommand Create(CommonOptions common)
     {
@@ -157,9 +159,11 @@ internal static class TopicsDescribeCommand
             : [];
         // Most tables need no columns for removals. Scripts always get them.
         var showsRemovals = context.Format != OutputFormat.Table || starts.Values.Any(start => start.LastRemoval is not null);
+        var tiered = await FindTieredAsync(context, places.Select(place => place.Id.Topic).ToHashSet(StringComparer.Ordinal));
+        var showsTiers = context.Format != OutputFormat.Table || tiered.Count > 0;
         using var rows = context.List(
             filter.IsGiven(context) ? "No such partitions." : "No topics.",
-            [.. Columns, .. timestamp is null ? [] : TimedColumns, .. showsRemovals ? RemovalColumns : []]
+            [.. Columns, .. timestamp is null ? [] : TimedColumns, .. showsRemovals ? RemovalColumns : [], .. showsTiers ? TierColumns : []]
         );
         foreach (var (id, partition) in places)
         {
@@ -177,9 +181,23 @@ internal static class TopicsDescribeCommand
                 OffsetOf(ends, id),
                 .. timestamp is null ? Array.Empty<object?>() : [OffsetOf(timed, id)],
                 .. showsRemovals ? CellsOf(starts.GetValueOrDefault(id).LastRemoval) : [],
+                .. showsTiers ? CellsOf(tiered[id]) : [],
             ]);
         }
     }
+
+    /// <summary>The replicas of those topics that are tiered. It asks all brokers only if there is such a topic.</summary>
+    private static async Task<ILookup<TopicPartition, LogSize>> FindTieredAsync(CommandContext context, HashSet<string> topics)
+    {
+        var settings = await context.Admin.Configs.ReadTopicsAsync(topics, "remote.storage.enable");
+        var logs = settings.Any(setting => bool.TryParse(setting.Value, out var isOn) && isOn)
+            ? await context.Admin.Directories.ListTieredAsync()
+            : [];
+        return logs.Where(log => topics.Contains(log.Partition.Topic)).ToLookup(log => log.Partition);
+    }
+
+    private static object?[] CellsOf(IEnumerable<LogSize> replicas) =>
+        [Shown.Bytes(replicas.Max(log => (long?)log.Bytes)), Shown.Bytes(replicas.Max(log => log.Tier?.RemoteBytes))];
 
     private static object?[] CellsOf(RecordRemoval? removal) =>
         removal is null

@@ -48,5 +48,15 @@ public sealed record ReplicaStart(long Offset, IReadOnlyList<EpochStart> Epochs,
 
 /// <param name="RemoteBytes">The size of the log's segments in the bucket.</param>
 /// <param name="PendingBytes">The size of the sealed segments that are only on disk.</param>
-/// <param name="Problem">Why the last copy or read has failed, as the end of a sentence; null if it has not.</param>
-public sealed record RemoteStatus(long RemoteBytes, long PendingBytes, string? Problem);
+/// <param name="Problem">Why copies, reads or deletions fail or are too slow, as the end of a sentence; null if they are not.</param>
+public sealed record RemoteStatus(long RemoteBytes, long PendingBytes, string? Problem)
+{
+    /// <summary>The size of all that is only on disk, with the active segment.</summary>
+    public long UncopiedBytes { get; init; }
+
+    /// <summary>How fast that has grown lately.</summary>
+    public long UncopiedBytesPerSecond { get; init; }
+
+    /// <summary>The problem is that copies fail, or are too slow. Only a leader knows that.</summary>
+    public bool IsCopyBehind { get; init; }
+}

@@ -30,6 +30,16 @@ public sealed class LogTier
     /// <summary>The bucket has all records from the local start offset to below this one; -1 while that is not known.</summary>
     public long CopiedEndOffset => _log.CopiedEndOffset;
 
+    /// <summary>The size of the segments that the bucket lacks, with the active one.</summary>
+    public long UncopiedBytes
+    {
+        get
+        {
+            var view = _log.View;
+            return view.SealedBytesFrom(CopiedEndOffset) + view.ActiveSizeBytes;
+        }
+    }
+
     /// <summary>The view and the leader epochs of one moment.</summary>
     public TierSnapshot Snapshot()
     {

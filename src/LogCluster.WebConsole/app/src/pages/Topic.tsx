@@ -11,7 +11,7 @@ import { Remedies } from "./Remedies";
 import { TopicSettings, useTopicConfig } from "./Settings";
 import { useQueueNames } from "./queueNames";
 import { Chart } from "../parts/Chart";
-import { Table } from "../parts/Table";
+import { type Column, Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
 import { Toggles } from "../parts/inputs";
 import { Badge, Figures, Live, Notice, Page, Share } from "../parts/layout";
@@ -46,14 +46,14 @@ export function Topic({ topic }: { topic: string }) {
         </Notice>
       ))}
       <Live query={query}>
-        {({ partitions, records, bytes }) => (
+        {({ partitions, records, bytes, remoteBytes }) => (
           <>
             <div className="columns top">
               <Growth topic={topic} />
               <Figures
                 of={{
                   Records: asCount(records),
-                  Size: asSize(bytes),
+                  ...(remoteBytes === null ? { Size: asSize(bytes) } : { "On disk": asSize(bytes), "In the bucket": asSize(remoteBytes) }),
                   Partitions: partitions.length,
                   Replicas: partitions[0]?.replicas.length,
                   ...retentionOf(config ?? []),
@@ -114,6 +114,12 @@ function Growth({ topic }: { topic: string }) {
 function Partitions({ topic, partitions }: { topic: string; partitions: Schemas["PartitionRow"][] }) {
   const total = sumOf(partitions, (row) => row.records) || 1;
   const shareOf = (row: Schemas["PartitionRow"]) => (row.records ?? 0) / total;
+  const sizes: Column<Schemas["PartitionRow"]>[] = partitions.some((row) => row.remoteBytes !== null)
+    ? [
+        ["On disk", (row) => asSize(row.bytes), "number"],
+        ["In the bucket", (row) => asSize(row.remoteBytes), "number"],
+      ]
+    : [["Size", (row) => asSize(row.bytes), "number"]];
   return (
     <Table
       label="Partitions"
@@ -138,7 +144,7 @@ function Partitions({ topic, partitions }: { topic: string; partitions: Schemas[
         ],
         ["Start", (row) => asCount(row.startOffset), "number"],
         ["End", (row) => asCount(row.endOffset), "number"],
-        ["Size", (row) => asSize(row.bytes), "number"],
+        ...sizes,
         ["Skew", (row) => `${(shareOf(row) * partitions.length).toFixed(1)} ×`, "number"],
         ["Share of records", (row) => <Share percent={shareOf(row) * 100} isBad={shareOf(row) * partitions.length > 2} />],
         [

@@ -1,0 +1,40 @@
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Judges the bucket of tiered storage by what the brokers say of their logs. Pure.</summary>
+public static class BucketChecks
+{
+    /// <summary>Each partition counts once. Null without tiered logs.</summary>
+    public static long? RemoteBytesOf(IEnumerable<LogDirectoryInfo> directories) =>
+        TieredIn(directories).GroupBy(log => log.Partition, log => log.Tier!.RemoteBytes).ToList() is [_, ..] partitions
+            ? partitions.Sum(replicas => replicas.Max())
+            : null;
+
+    /// <summary>The brokers that have trouble with the bucket, and the disks on which segments wait because of it.</summary>
+    public static IEnumerable<Finding> FindProblems(IReadOnlyList<LogDirectoryInfo> directories)
+    {
+        foreach (var broker in directories.GroupBy(directory => directory.Broker))
+        {
+            var failing = TieredIn(broker).Where(log => log.Tier!.Problem is not null).OrderBy(log => !log.Tier!.IsCopyBehind).ToList();
+            if (failing is [var first, ..])
+                yield return new Finding.BucketFailing(broker.Key, failing.ConvertAll(log => log.Partition), first.Tier!.Problem!);
+        }
+
+        var behind = TieredIn(directories).Where(log => log.Tier!.IsCopyBehind).Select(log => log.Partition).ToHashSet();
+        foreach (var directory in directories.Where(directory => directory.Logs.Any(log => behind.Contains(log.Partition))))
+            yield return Forecast(directory);
+    }
+
+    /// <summary>A disk that runs short drops the segments that the bucket has, so those count as free.</summary>
+    private static Finding.DiskAwaitsBucket Forecast(LogDirectoryInfo directory)
+    {
+        var logs = TieredIn([directory]).ToList();
+        var (uncopiedBytes, bytesPerSecond) = (logs.Sum(log => log.Tier!.UncopiedBytes), logs.Sum(log => log.Tier!.UncopiedBytesPerSecond));
+        var roomBytes = directory.FreeBytes + Math.Max(0, logs.Sum(log => log.Bytes) - uncopiedBytes);
+        return new(directory, uncopiedBytes, bytesPerSecond, bytesPerSecond > 0 ? roomBytes / (double)bytesPerSecond : null);
+    }
+
+    private static IEnumerable<LogSize> TieredIn(IEnumerable<LogDirectoryInfo> directories) =>
+        directories.SelectMany(directory => directory.Logs).Where(log => log.Tier is not null);
+}

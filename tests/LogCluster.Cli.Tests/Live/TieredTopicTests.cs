@@ -1,0 +1,190 @@
+using System.Text.Json;
+using LogCluster.Cli.Tests.Support;
+using LogCluster.Wording;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>The tools over a topic whose records are in a bucket, for which a directory stands.</summary>
+public sealed class TieredTopicTests : IDisposable
+{
+    private const string Tiered = "--config remote.storage.enable=true --config local.retention.ms=1";
+    private const string UrlKey = "logcluster.remote.log.storage.url";
+
+    private static readonly string[] Quick =
+    [
+        "remote.log.manager.task.interval.ms=200",
+        "rlmm.config.remote.log.metadata.topic.num.partitions=1",
+        "offsets.topic.num.partitions=1",
+        "share.coordinator.state.topic.num.partitions=1",
+        "logcluster.diagnosis.window.ms=2000",
+    ];
+
+    private readonly TemporaryDirectory _directory = new();
+
+    private string Bucket => Path.Combine(_directory.Path, "bucket");
+
+    public void Dispose() => _directory.Dispose();
+
+    [Fact]
+    public async Task Sizes_searches_lag_and_verdicts_cover_the_records_that_are_only_in_the_bucket()
+    {
+        Directory.CreateDirectory(Bucket);
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await logctl.LinesAsync("topics create plain");
+        await logctl.LinesAsync("queues create workers --topic old");
+        var anHourAgoMs = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
+        await logctl.LinesAsync($"produce old --timestamp {anHourAgoMs}", "first\nneedle\nlast");
+        await logctl.LinesAsync("offsets commit billing --offset old:0=1 --execute");
+        await logctl.UntilAsync("0 3 0", "topics describe old", "logStartOffset", "logEndOffset", "localBytes");
+        var remoteBytes = Directory.GetFiles(Bucket, "*.log", SearchOption.AllDirectories).Sum(path => new FileInfo(path).Length);
+
+        Assert.Equal([$"{remoteBytes}"], await logctl.ColumnsAsync("topics describe old", "remoteBytes"));
+        Assert.Contains("IN BUCKET", (await logctl.LinesAsync("topics describe old"))[0], StringComparison.Ordinal);
+        Assert.DoesNotContain("IN BUCKET", (await logctl.LinesAsync("topics describe plain"))[0], StringComparison.Ordinal);
+        Assert.Contains($"the bucket has {remoteBytes} B", (await logctl.RunAsync("health")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Equal(["1"], await logctl.ColumnsAsync("search old --text needle", "offset"));
+        Assert.Equal(["1"], await logctl.ColumnsAsync("offsets peek billing --count 1", "offset"));
+        Assert.Contains("first", (await logctl.RunAsync("queues peek workers")).Succeeded().Output, StringComparison.Ordinal);
+        var lag = (await logctl.RunAsync("offsets lag billing -o jsonl")).Succeeded().Objects.Single();
+        Assert.Equal(2, lag.GetProperty("lag").GetInt64());
+        Assert.InRange(lag.GetProperty("lagSeconds").GetDouble(), 3_600, 4_200);
+        await logctl.UntilAsync("Stopped", "groups diagnose billing", "verdict");
+
+        using var console = await ServedConsole.StartAsync(logctl);
+        var topic = await console.ViewAsync("topics/old");
+        foreach (var sizes in (JsonElement[])[topic, topic.GetProperty("partitions")[0]])
+            Assert.Equal((0, remoteBytes), (sizes.GetProperty("bytes").GetInt64(), sizes.GetProperty("remoteBytes").GetInt64()));
+        Assert.Equal(JsonValueKind.Null, (await console.ViewAsync("topics/plain")).GetProperty("remoteBytes").ValueKind);
+        var found = JsonElement.Parse(
+            await console.CallAsync(HttpMethod.Post, "topics/old/search", new { from = "earliest", text = "needle" })
+        );
+        Assert.Equal(1, Assert.Single(found.GetProperty("data").GetProperty("records").EnumerateArray()).GetProperty("offset").GetInt64());
+        Assert.Equal("last"u8.ToArray(), (await console.GetAsync("topics/old/records/0/2")).GetProperty("value").GetBytesFromBase64());
+    }
+
+    [Fact]
+    public async Task Health_names_a_bucket_that_is_gone_and_the_time_that_the_disk_has_left()
+    {
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        using var console = await ServedConsole.StartAsync(logctl);
+        using var stop = new CancellationTokenSource();
+        var producing = ProduceAsync(logctl, stop.Token);
+
+        var health = await Wait.ForAsync(
+            () => logctl.RunAsync("health"),
+            result => result.Output.Contains("is full in", StringComparison.Ordinal)
+        );
+        var cause = $"in trouble with the bucket: old-0; a segment cannot be copied: the directory {Bucket} does not exist";
+        Assert.Contains(cause, health.EndedWith(1).Output, StringComparison.Ordinal);
+        await Wait.ForAsync(
+            () => console.CallAsync(HttpMethod.Get, "health"),
+            view => view.Contains(cause, StringComparison.Ordinal) && view.Contains("is full in", StringComparison.Ordinal)
+        );
+        await stop.CancelAsync();
+        await producing;
+        Directory.CreateDirectory(Bucket);
+        await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_plan_of_a_move_counts_only_what_the_new_replica_fetches(bool skipsCopied)
+    {
+        Directory.CreateDirectory(Bucket);
+        await using var cluster = await BrokerCluster.StartAsync(
+            2,
+            [
+                .. Quick,
+                $"{UrlKey}={Bucket}",
+                $"follower.fetch.last.tiered.offset.enable={skipsCopied}",
+                "offsets.topic.replication.factor=2",
+            ]
+        );
+        var logctl = new Logctl(cluster.Bootstrap);
+        await logctl.LinesAsync("topics create old --assignment 1,1 --config remote.storage.enable=true --config segment.bytes=1048576");
+        foreach (var (partition, length) in ((int, int)[])[(0, 900_000), (0, 200_000), (1, 900_000), (1, 200_000)])
+            await logctl.LinesAsync($"produce old --partition {partition} --whole --codec none", new string('x', length));
+        var sizes = await Wait.ForAsync(
+            async () => (await logctl.RunAsync("topics describe old -o jsonl")).Succeeded().Objects,
+            rows => rows.All(row => row.GetProperty("remoteBytes").GetInt64() > 0)
+        );
+        var (localBytes, remoteBytes) = (sizes[0].GetProperty("localBytes").GetInt64(), sizes[0].GetProperty("remoteBytes").GetInt64());
+        var expected = skipsCopied ? localBytes - remoteBytes : localBytes;
+        await Wait.ForAsync(
+            () => logctl.ColumnsAsync("rebalance --partitions", "topic", "bytesToCopy"),
+            rows => rows.Contains($"old {expected}", StringComparer.Ordinal)
+        );
+        using var console = await ServedConsole.StartAsync(logctl);
+        Assert.Contains(
+            $"The brokers copy {Units.Size(2 * expected)}.",
+            await console.CallAsync(HttpMethod.Get, "topics/old/move?brokers=2"),
+            StringComparison.Ordinal
+        );
+
+        await logctl.LinesAsync("partitions move old:0 --to 2 --execute");
+        await logctl.UntilAsync($"2 0 {expected}", "topics describe old:0", "leader", "logStartOffset", "localBytes");
+    }
+
+    [Fact]
+    public async Task No_secret_of_the_bucket_shows_in_the_log_a_description_or_a_debug_bundle()
+    {
+        await using var node = BrokerProcess.CreateThrough(
+            ["env", "AWS_ACCESS_KEY_ID=do-not-tell", "AWS_SECRET_ACCESS_KEY=do-not-tell", "AWS_SESSION_TOKEN=do-not-tell"],
+            [
+                .. Quick,
+                $"logcluster.http.listener=127.0.0.1:{Ports.Free()}",
+                $"{UrlKey}=s3://old?endpoint=http://127.0.0.1:{Ports.Free()}",
+                "rsm.config.storage.aws.access.key.id=do-not-tell",
+                "rsm.config.storage.aws.secret.access.key=do-not-tell",
+                "rsm.config.storage.aws.session.token=do-not-tell",
+                "rsm.config.storage.azure.account.key=do-not-tell",
+            ]
+        );
+        await node.StartAgainAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await logctl.LinesAsync("produce old", "waits");
+        var health = await Wait.ForAsync(
+            () => logctl.RunAsync("health"),
+            result => result.Output.Contains("s3://old", StringComparison.Ordinal)
+        );
+        var path = Path.Combine(_directory.Path, "incident.tar.gz");
+        await logctl.LinesAsync($"debug bundle {path}");
+
+        var bundle = DebugBundleTests.Read(path);
+        Assert.Contains("s3://old", bundle["nodes/1/log.txt"], StringComparison.Ordinal);
+        Assert.Contains(UrlKey, bundle["nodes/1/configuration.json"], StringComparison.Ordinal);
+        var described = await logctl.LinesAsync("config describe broker/1 --all -o jsonl");
+        Assert.Contains(described, line => line.Contains(UrlKey, StringComparison.Ordinal));
+        string[] texts = [health.Output, await node.RunOfflineAsync("config"), .. described, .. node.Lines, .. bundle.Values];
+        Assert.All(texts, text => Assert.DoesNotContain("do-not-tell", text, StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("s3://id:do-not-tell@old")]
+    [InlineData("s3://id:/do-not-tell@old")]
+    [InlineData("s3://old?endpoint=https://id:do-not-tell@store")]
+    [InlineData("s3://old?do-not-tell")]
+    public async Task An_address_with_credentials_is_refused_and_not_shown(string url)
+    {
+        string[] settings = NodeProcess.Set([$"{UrlKey}={url}", $"log.dirs={_directory.Path}"]);
+        foreach (var arguments in (string[][])[settings, ["config", .. settings]])
+        {
+            var (exitCode, output, errors) = await new Tool(Executables.Server, arguments).TryAsync();
+            Assert.NotEqual(0, exitCode);
+            Assert.Contains(UrlKey, output + errors, StringComparison.Ordinal);
+            Assert.DoesNotContain("do-not-tell", output + errors, StringComparison.Ordinal);
+        }
+    }
+
+    private static async Task ProduceAsync(Logctl logctl, CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+            await logctl.LinesAsync("produce old", "waits");
+    }
+}
