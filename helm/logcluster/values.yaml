@@ -88,6 +88,12 @@ persistence:
   # The volumes are copies from another namespace or release, and become a cluster of their own. Without this their nodes refuse to start.
   restoreBackup: false
 
+bucket:
+  # Where topics with remote.storage.enable keep their old segments: s3://BUCKET/PREFIX, perhaps with ?region=NAME or ?endpoint=URL. Empty for no tiered storage.
+  url: ""
+  # The name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty if the serviceAccount or the machine has a role.
+  secret: ""
+
 # Requests and limits of each node. A node adapts its buffers to its memory limit.
 resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
 
@@ -156,7 +162,7 @@ serviceAccount:
   # The account of the pods; empty for RELEASE if it is created, otherwise for default.
   # If the chart creates the account, the jobs that run before an install, upgrade or rollback use the account default.
   name: ""
-  # Annotations of the created account.
+  # Annotations of the created account, such as eks.amazonaws.com/role-arn for the bucket.
   annotations: {}
 
 # Restarts a node that hangs. Your fields are merged with these, and null removes the probe.

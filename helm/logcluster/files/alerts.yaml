@@ -55,6 +55,29 @@ groups:
           description: "A broker whose disk is full gives up its partitions; without other replicas their producers fail."
           command: "logctl cluster logdirs --topics"
 
+      - alert: LogClusterBucketFailing
+        expr: logcluster_remote_failing_partitions > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.instance }} are in trouble with the bucket"
+          description: "The bucket is slow, full, forbidden or gone. Old records may be unreadable, and new ones stay on disk. The command names the cause."
+          command: "logctl health"
+
+      # The value is the time that the disk has left. Followers keep the same segments as leaders, so it looks at all disks of the cluster.
+      - alert: LogClusterBucketFailingFillsDisk
+        expr: >-
+          logcluster_directory_free_bytes / (-deriv(logcluster_directory_free_bytes[15m]) > 0) < 86400
+          and on (job) logcluster_remote_failing_partitions > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "While the bucket fails, the disk of {{ $labels.directory }} on {{ $labels.instance }} lasts {{ $value | humanizeDuration }}"
+          description: "Segments leave a disk only when the bucket has them. Repair the bucket, or add disk space, before producers fail."
+          command: "logctl health"
+
       - alert: LogClusterConsumerStuck
         expr: logcluster_group_verdict{verdict="Stuck"} == 1
         for: 3m

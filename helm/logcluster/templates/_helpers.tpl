@@ -190,6 +190,9 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $_ := set $own "logcluster.console.hosts" (prepend .hosts (include "logcluster.consoleHosts" $root) | join ",") -}}
 {{- end -}}
 {{- end -}}
+{{- with ($root.Values.bucket).url -}}
+{{- $_ := set $own "logcluster.remote.log.storage.url" . -}}
+{{- end -}}
 {{- $own = merge $own (include "logcluster.securityProperties" (list $root $isBroker) | fromYaml) -}}
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}
 {{- $_ := set $own "controller.quorum.auto.join.enable" "true" -}}

@@ -54,6 +54,13 @@ spec:
             - name: LOGCLUSTER_LOGCLUSTER_CONSOLE_OIDC_CLIENT_SECRET
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: clientSecret}}
             {{- end }}
+            {{- /* Only brokers use the bucket. */}}
+            {{- if and ($.Values.bucket).secret (lt (int .id) $first) }}
+            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - name: {{ . }}
+              valueFrom: {secretKeyRef: {name: {{ quote $.Values.bucket.secret }}, key: {{ . }}}}
+            {{- end }}
+            {{- end }}
             {{- if has $.Values.topologySpread.key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") }}
             # Kubernetes copies the label from the machine since 1.35; before that the rack stays empty.
             - name: LOGCLUSTER_BROKER_RACK

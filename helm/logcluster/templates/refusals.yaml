@@ -181,11 +181,19 @@
 {{- end }}
 {{- end }}
 {{- range $key, $value := .Values.config }}
-{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|keystore\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
+{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|secret\.access\.key|session\.token|keystore\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
 {{- if and $isSecret (not (contains "${env:" (toString $value))) }}
 {{- fail (printf "config has the secret %s, which would stand in a ConfigMap. Take it from a Secret with env, and write ${env:NAME} here." $key) }}
 {{- end }}
 {{- end }}
 {{- if and (or (.Values.amqp).listener (.Values.amqp).management) (not (include "logcluster.amqp" .)) }}
 {{- fail "amqp.listener must be the name of one of the listeners." }}
+{{- end }}
+{{- with .Values.bucket }}
+{{- if contains "@" (.url | default "") }}
+{{- fail "bucket.url has credentials, which would stand in a ConfigMap. Put them in a Secret, and name that in bucket.secret." }}
+{{- end }}
+{{- if and .secret (not .url) }}
+{{- fail "bucket.secret needs bucket.url." }}
+{{- end }}
 {{- end }}

@@ -15,6 +15,10 @@ public sealed class ChartTests
     [InlineData("security.acls=true", "needs security.betweenNodes=tls")]
     [InlineData("config.ssl\\.key\\.password=x", "would stand in a ConfigMap")]
     [InlineData("config.logcluster\\.otlp\\.endpoint=https://a:b@host", "would stand in a ConfigMap")]
+    [InlineData(@"config.rsm\.config\.storage\.aws\.secret\.access\.key=x", "would stand in a ConfigMap")]
+    [InlineData("bucket.url=s3://id:a/b@old", "would stand in a ConfigMap")]
+    [InlineData("bucket.secret=keys", "needs bucket.url")]
+    [InlineData("bucket.name=old", "/bucket")]
     [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
     [InlineData(Secured + ",tls.secret=own", "needs tls.subject")]
     [InlineData("hooks=auto,security.betweenNodes=tls", "Set tls.secret or tls.issuer")]
@@ -72,6 +76,7 @@ public sealed class ChartTests
     [InlineData(Secured)]
     [InlineData("security.betweenNodes=tlsPreferred,controllers.replicas=3")]
     [InlineData("persistence.restoreBackup=true")]
+    [InlineData("controllers.replicas=3,bucket.url=s3://old/mine?endpoint=http://minio:9000&region=eu")]
     [InlineData("controllers.replicas=3")]
     [InlineData("networkPolicy.enabled=true,metrics.serviceMonitor=true,metrics.prometheusRule=true,metrics.dashboard=true")]
     [InlineData(
@@ -221,6 +226,33 @@ public sealed class ChartTests
         var three = await Helm.TemplateAsync("--show-only", "templates/nodes.yaml", "--set", "replicas=3");
         var five = await Helm.TemplateAsync("--show-only", "templates/nodes.yaml", "--set", "replicas=5");
         Assert.Equal(Pod(three), Pod(five));
+    }
+
+    [HelmFact]
+    public async Task All_nodes_get_the_address_of_the_bucket_and_only_brokers_its_credentials()
+    {
+        var manifest = await Helm.TemplateAsync("--set", "replicas=2,controllers.replicas=3,bucket.url=s3://old/mine,bucket.secret=keys");
+        var files = await Helm.TemplateAsync(
+            "--show-only",
+            "templates/configmap.yaml",
+            "--set",
+            "replicas=2,controllers.replicas=3,bucket.url=s3://old/mine"
+        );
+        Assert.Equal(5, files.Split('\n').Count(line => line.Trim() == "logcluster.remote.log.storage.url=s3://old/mine"));
+        foreach (var key in (string[])["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"])
+            Assert.Single(manifest.Split('\n'), line => line.Trim() == $"valueFrom: {{secretKeyRef: {{name: \"keys\", key: {key}}}}}");
+    }
+
+    [HelmFact]
+    public async Task A_role_for_the_bucket_needs_no_secret()
+    {
+        var manifest = await Helm.TemplateAsync(
+            "--set",
+            @"bucket.url=s3://old,serviceAccount.create=true,serviceAccount.annotations.eks\.amazonaws\.com/role-arn=arn"
+        );
+        Assert.Contains("eks.amazonaws.com/role-arn: arn", manifest, StringComparison.Ordinal);
+        Assert.Contains("serviceAccountName: mine", manifest, StringComparison.Ordinal);
+        Assert.DoesNotContain("AWS_", manifest, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -80,6 +80,7 @@ public sealed partial class AlertTests
                 .Except([OfListener])
                 .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterAmqp", StringComparison.Ordinal))
+                .Where(name => !name.StartsWith("LogClusterBucket", StringComparison.Ordinal))
                 .Select(name => Fired(name))
         );
         // Last, because this node is an active controller, too.
@@ -109,6 +110,35 @@ public sealed partial class AlertTests
         await prometheus.UntilDataAsync([Fired("LogClusterAmqpMessagesRefused"), Fired("LogClusterAmqpPublishersBlocked")]);
         await nodes.Nodes[0].KillAsync();
         await publishing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+    }
+
+    [Fact]
+    public async Task The_alerts_for_the_bucket_fire_while_it_is_gone_and_a_disk_fills()
+    {
+        var port = Ports.Free();
+        using var disk = new GrowingDirectory();
+        await using var node = await BrokerProcess.StartAsync(
+            $"logcluster.http.listener=127.0.0.1:{port}",
+            $"log.dirs={{data}},{disk.Path}",
+            "logcluster.remote.log.storage.url={data}/gone",
+            "remote.log.manager.task.interval.ms=200"
+        );
+        var rules = Shorten(await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml")));
+        await using var prometheus = await PrometheusProcess.StartAsync([port], rules);
+        await prometheus.UntilDataAsync(["logcluster_remote_failing_partitions == 0"]);
+        await QuorumText
+            .Logctl(node.Bootstrap, "topics", "create", "old", "--config", "remote.storage.enable=true", "--config", "local.retention.ms=1")
+            .OutputAsync();
+        await QuorumText.Logctl(node.Bootstrap, "produce", "old").RunAsync(input => input.WriteAsync("waits"u8.ToArray()).AsTask());
+
+        using var stop = new CancellationTokenSource();
+        var growing = disk.GrowAsync(stop.Token);
+        await prometheus.UntilDataAsync([
+            Fired("LogClusterBucketFailing"),
+            Fired("LogClusterBucketFailingFillsDisk", $"directory=\"{disk.Path}\""),
+        ]);
+        await stop.CancelAsync();
+        await growing;
     }
 
     [HelmFact]
