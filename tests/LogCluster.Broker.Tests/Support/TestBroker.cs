@@ -51,8 +51,7 @@ internal sealed class TestBroker : IDisposable
     /// <summary>Of the process, from the next <see cref="Start"/> on.</summary>
     public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
-    /// <summary>What an address with s3:// leads to.</summary>
-    public SimulatedBucket Bucket { get; } = new();
+    public SimulatedBucket Bucket => World.Bucket;
 
     public SimulatedNode Machine => _machine;
 
