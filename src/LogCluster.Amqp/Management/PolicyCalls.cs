@@ -51,6 +51,7 @@ internal sealed class PolicyCalls(ApiCall call)
             Priority = json.Number<int>("priority", 0),
             Definition = json.Table("definition").Bytes,
             Owner = call.Rights.AsOwner,
+            RestsOnTag = call.Request.Caller != AmqpAccess.Installer && !call.Rights.Allows(AclOperation.AlterConfigs, Resource.Cluster),
         };
         AmqpPolicy.Check(policy);
         if (

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
 /// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
-/// Each dead letter needs the rights of the user who set the dead-letter exchange (decision 0022).
+/// Each dead letter needs the rights of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
 /// </summary>
 internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCopy topology, AmqpContext node)
 {
@@ -63,9 +63,12 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
     private static Sender? SenderOf(string caller) =>
         caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");
 
-    private string? FindDenial(List<Destination> entries)
+    private string? FindDenial(List<Destination> entries) =>
+        FindDenial(Owner, entries) ?? FindDenial(SenderOf(options.DeadLetterKeyOwner), entries);
+
+    private string? FindDenial(Sender? sender, List<Destination> entries)
     {
-        if (Owner is not { } owner)
+        if (sender is not { } owner)
             return null;
         var access = AmqpAccess.OfOwner(node.Authorizer, owner);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);

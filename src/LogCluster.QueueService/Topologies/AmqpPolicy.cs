@@ -58,6 +58,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
     private bool IsForKindOf(Destination target) =>
         target is AmqpQueue queue
             ? !queue.IsDelayQueue
+                && !(record.RestsOnTag && queue.Protection.NeedsResource)
                 && (record.ApplyTo is "all" or "queues" || record.ApplyTo == $"{new QueueArguments(queue.Arguments).Type}_queues")
             : record.ApplyTo is "all" or "exchanges";
 

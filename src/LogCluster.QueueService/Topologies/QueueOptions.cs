@@ -43,6 +43,8 @@ internal sealed class QueueOptions
         // Through the default exchange and without a key, publishers choose the queue. An administrator's rights would reach every one.
         var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
+        DeadLetterKeyOwner =
+            Argument(ExchangeKey) is not null && Argument(RoutingKey) is null && DeadLetterKey is not null ? policy!.Record.Owner : "";
         var behavior = QueueBehavior.Of(queue);
         Declaration =
             queue.DelayedExchange.Length > 0
@@ -115,6 +117,9 @@ internal sealed class QueueOptions
 
     /// <summary>The caller that has named the exchange; empty if the cluster had no authorizer.</summary>
     public string DeadLetterOwner { get; }
+
+    /// <summary>The caller whose policy adds the routing key to the exchange of an argument; otherwise empty.</summary>
+    public string DeadLetterKeyOwner { get; }
 
     public static bool IsRetryKey(string key) => key is RetryTypeKey or RetryMinKey or RetryMaxKey;
 

@@ -265,6 +265,42 @@ public sealed class PermissionTests : IDisposable
         Assert.InRange(Call(user, "POST definitions", definitions).Status, 400, 401);
     }
 
+    [Theory]
+    [InlineData("policymaker")]
+    [InlineData("administrator")]
+    public void A_policy_that_rests_on_a_tag_skips_a_queue_over_a_topic(string tag)
+    {
+        const string Policy = """{"pattern":"^over$","definition":{"message-ttl":1}}""";
+        _node.Create("bank.ledger");
+        Expect(201, "admin", "PUT users/planner", $$"""{"password":"secret","tags":"{{tag}}"}""");
+        Expect(201, "admin", "PUT permissions/bank/planner", All);
+        Expect(201, "admin", "PUT queues/bank/over", """{"durable":true,"arguments":{"x-topic":"bank.ledger"}}""");
+        Expect(201, "planner", "PUT policies/bank/brief", Policy);
+        Assert.Null(Call("admin", "GET queues/bank/over").Json!["policy"]);
+        Expect(204, "admin", "PUT policies/bank/brief", Policy);
+        Assert.Equal("brief", $"{Call("admin", "GET queues/bank/over").Json!["policy"]}");
+    }
+
+    [Fact]
+    public void The_routing_key_of_a_policy_needs_the_rights_of_its_maker_too()
+    {
+        const string Policy = """{"pattern":"^jobs$","definition":{"dead-letter-routing-key":"loot"}}""";
+        Expect(201, "admin", "PUT users/planner", """{"password":"secret","tags":"policymaker"}""");
+        Expect(201, "admin", "PUT permissions/bank/planner", """{"configure":"","write":"","read":"^loot$"}""");
+        Expect(201, "planner", "PUT policies/bank/steer", Policy);
+        _node.Broker.Run(async () =>
+        {
+            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            await admin.DeclareAsync("loot");
+            await admin.FillAsync(await admin.DeclareAsync("jobs", new() { ["x-dead-letter-exchange"] = "", ["x-message-ttl"] = 1 }), "a");
+        });
+        _node.Wait(5);
+        Assert.Equal(0, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
+        Expect(204, "admin", "PUT permissions/bank/planner", All);
+        _node.Wait(5);
+        Assert.Equal(1, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
+    }
+
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
 
     private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
