@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
@@ -11,12 +12,13 @@ namespace LogCluster.Admin.Operations;
 /// dead-letter topic, or the settings of an exchange. A target whose owner has lost a right does not count. Immutable.
 /// </summary>
 /// <param name="confirmed">Null trusts all.</param>
-internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed)
+/// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any right on that of a topic.</param>
+internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed, bool trustsName)
 {
     public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
     {
         if (query.Filter.Topic is not null || !await admin.Acls.AreEnforcedAsync())
-            return new(query.Topic, confirmed: null);
+            return new(query.Topic, confirmed: null, trustsName: true);
         var exchanges = (await new ExchangeClient(admin).FindAsync())
             .Where(exchange => exchange.SideTopics.Contains(query.Topic, StringComparer.Ordinal))
             .ToList();
@@ -29,7 +31,7 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
             from topic in exchange.Bindings.Select(binding => binding.Split(':')[0]).Concat(exchange.SideTopics).Append(exchange.Topic.Name)
             where !denied.Contains((ResourceName.Topic(exchange.Topic.Name), topic))
             select topic;
-        return new(query.Topic, [.. ofExchanges]);
+        return new(query.Topic, [.. ofExchanges], trustsName: !await MayBeOfAmqpAsync(admin, query.Topic));
     }
 
     /// <summary>Throws <see cref="AdminException"/> for an origin that only a header names.</summary>
@@ -37,12 +39,17 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
     public void Require(string origin, string target)
     {
         var isConfirmed = confirmed is null || (target == origin && confirmed.Contains(origin));
-        if (!isConfirmed && !IsNamedAfter(origin))
+        if (!isConfirmed && !(trustsName && IsNamedAfter(origin)))
             throw new AdminException(
                 $"Records of {deadLetterTopic} name {Excerpt.Of(origin)} as their origin, but their producer may have forged that.",
                 AdminFault.OriginUnconfirmed
             );
     }
+
+    /// <summary>The suffix counts too, because the caller may lack the right to read the settings of the topic.</summary>
+    private static async Task<bool> MayBeOfAmqpAsync(AdminClient admin, string topic) =>
+        (await admin.Configs.ReadTopicsAsync([topic], "amqp.queue.id")).Any(setting => setting.Value.Length > 0)
+        || (topic.EndsWith("-queue", StringComparison.Ordinal) && await new ManagementClient(admin.Cluster).IsServedAsync());
 
     private bool IsNamedAfter(string origin) =>
         deadLetterTopic == $"dlq.{origin}"
