@@ -2,6 +2,7 @@ using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Groups;
+using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
 
@@ -25,15 +26,30 @@ internal sealed class QueueNames(AdminClient admin)
     public async Task<string> GroupForAsync(string name, IEnumerable<string> topics) =>
         await FindAsync(name) is { } queue && topics.All(topic => topic == queue.Topic) ? queue.Group : name;
 
-    /// <param name="host">A queue of this virtual host comes first, even before a topic.</param>
-    public async Task<string> TopicAsync(string name, string host = "")
+    public async Task<string> TopicAsync(string name) =>
+        await IsTopicAsync(name) ? name : (await new ManagementClient(admin.Cluster).FindStorageAsync(name))?.Topic ?? name;
+
+    /// <summary>For a topic that gets messages. It refuses a queue of another virtual host, which strangers may read.</summary>
+    /// <param name="host">
+    /// That of the messages. Its queue comes before a topic. If it is empty, a topic comes before a queue of "/".
+    /// </param>
+    public async Task<string> TargetInAsync(string host, string name)
     {
-        if (host.Length > 0 && (await AllAsync()).Find(queue => queue.Vhost == host && queue.Name == name) is { } near)
-            return near.Topic;
-        return (await admin.Cluster.DescribeCachedAsync([name])).Topics.ContainsKey(name)
-            ? name
-            : (await new ManagementClient(admin.Cluster).FindStorageAsync(name))?.Topic ?? name;
+        var named = (await AllAsync()).FindAll(queue => queue.Name == name);
+        var own = named.Find(queue => queue.Vhost == (host.Length > 0 ? host : ManagementClient.DefaultHost));
+        if (own is not null && host.Length > 0)
+            return own.Topic;
+        // The topic of a queue of release 0.9.0 has no suffix.
+        if (await IsTopicAsync(name) && !named.Exists(queue => queue != own && queue.Topic == name && queue.Group == name))
+            return name;
+        if (own is null && named is [var other, ..])
+            throw new LogctlException($"The queue {name} is in another virtual host, '{other.Vhost}'. Its topic is {other.Topic}.");
+        return own?.Topic ?? name;
     }
+
+    /// <summary>The same for the messages of a group or a topic, and for an option that may be missing.</summary>
+    public async Task<string?> OptionalTargetAsync(string source, string? name) =>
+        name is null ? null : await TargetInAsync((await AllAsync()).Find(queue => queue.Group == source)?.Vhost ?? "", name);
 
     /// <summary>For an option that may be missing.</summary>
     public async Task<string?> OptionalTopicAsync(string? name) => name is null ? null : await TopicAsync(name);
@@ -81,6 +97,8 @@ internal sealed class QueueNames(AdminClient admin)
         typed == ResourceName.Group(typed.Name) ? ResourceName.Group(await GroupAsync(typed.Name))
         : typed == ResourceName.Topic(typed.Name) && await FindAsync(typed.Name) is { } queue ? ResourceName.Topic(queue.Topic)
         : typed;
+
+    private async Task<bool> IsTopicAsync(string name) => (await admin.Cluster.DescribeCachedAsync([name])).Topics.ContainsKey(name);
 
     private async Task<List<AmqpQueueStorage>> AllAsync() => _all ??= await new ManagementClient(admin.Cluster).StorageAsync();
 

@@ -78,11 +78,12 @@ internal static class OffsetsSkipCommand
             var selected = await context.Queues.SelectAsync(TopicSelection.Parse([context.Get(partition)]));
             if ((await TopicSelection.ResolveAsync(context.Admin, selected)).ToList() is not [var id])
                 throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
-            var skip = new RecordSkip(context.Admin, await context.Queues.GroupAsync(context.Get(name)));
+            var group = await context.Queues.GroupAsync(context.Get(name));
+            var skip = new RecordSkip(context.Admin, group);
             var plan = await skip.PlanAsync(
                 id,
                 context.Get(offset),
-                await context.Queues.OptionalTopicAsync(context.Get(deadLetters)),
+                await context.Queues.OptionalTargetAsync(group, context.Get(deadLetters)),
                 context.Cancellation
             );
             if (context.Get(execute))

@@ -143,7 +143,7 @@ internal static class DeadLettersCommand
         return command.WithChange(common, async context =>
         {
             var query = await selection.ReadAsync(context, context.Get(topic));
-            var to = await context.Queues.OptionalTopicAsync(context.Get(target));
+            var to = await context.Queues.OptionalTargetAsync(query.Topic, context.Get(target));
             using var redrive = new Redrive(context.Admin, query, to);
             var plan = await redrive.PlanAsync(context.Cancellation);
             var action = ExecuteOption.Action(context, execute, "send");

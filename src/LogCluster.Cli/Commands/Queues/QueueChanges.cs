@@ -1,4 +1,5 @@
 using System.CommandLine;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
@@ -113,7 +114,7 @@ internal static class QueueChanges
             if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
                 throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset needs --partition.");
             var kept = context.Get(keeper);
-            var topic = kept is null ? null : await context.Queues.TopicAsync(kept, queue.Vhost);
+            var topic = kept is null ? null : await context.Queues.TargetInAsync(queue.Vhost, kept);
             var skip = new HeldSkip(context.Admin, queue.RequireGroup(), queue.RequireOpenPartition(context.Get(partition)), topic);
             var plan = await skip.PlanAsync(context.Get(offset), context.Cancellation);
             if (context.Get(execute))
@@ -164,7 +165,12 @@ internal static class QueueChanges
             var queue = await named.RequireAsync(context);
             var survey = new QueueSurvey(context.Admin, context.Cancellation);
             var near = context.Get(host) ?? (queue.IsDeclared ? queue.Vhost : null);
-            await EmptyAsync(context, execute, queue, await survey.RequireAsync(context.Get(target), near));
+            var found = await survey.RequireAsync(context.Get(target), near);
+            if (near is null && found.Vhost is not ("" or ManagementClient.DefaultHost))
+                throw new LogctlException(
+                    $"The queue {found.Name} is in another virtual host, '{found.Vhost}'. Name that with --target-vhost."
+                );
+            await EmptyAsync(context, execute, queue, found);
         });
     }
 
@@ -187,7 +193,7 @@ internal static class QueueChanges
         return command.WithChange(common, async context =>
         {
             var queue = await named.RequireAsync(context);
-            var topic = context.Get(origin) is { } typed ? await context.Queues.TopicAsync(typed, queue.Vhost) : null;
+            var topic = context.Get(origin) is { } typed ? await context.Queues.TargetInAsync(queue.Vhost, typed) : null;
             var redrive = new QueueRedrive(context.Admin, queue, new(topic, Reason: context.Get(reason)));
             var plan = await redrive.PlanAsync(context.Cancellation);
             if (context.Get(execute))
