@@ -105,6 +105,7 @@ internal sealed class UserCalls(ApiCall call)
         {
             await Users.ReplaceAsync(Users.GrantsOf(user), []);
             await Users.DeletePasswordAsync(user);
+            await Users.DeleteTokensAsync(user);
         }
 
         return ManagementResponse.Done;

@@ -3,8 +3,10 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 using LogCluster.Security.Sasl;
@@ -186,6 +188,23 @@ internal sealed class UserDirectory(ApiCall call)
         call.Rights.Audit($"deleted user/{user}");
     }
 
+    /// <summary>Ends its delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>
+    public async Task DeleteTokensAsync(string user)
+    {
+        if (DelegationTokens.SecretKeyOf(call.Node.Config) is not { } key)
+            return;
+        var asOwner = new ClientCall(new(Principal.User(user), call.Request.Caller.Host), AmqpContext.ClientId, Version: 2);
+        foreach (var id in TokensOf(user))
+        {
+            var request = new ExpireDelegationTokenRequest { Hmac = CredentialsImage.HmacOf(id, key), ExpiryTimePeriodMs = -1 };
+            var error = (await call.Node.Controller.ExpireTokenAsync(request, asOwner, mayExpireAny: false)).ErrorCode;
+            if (error != ErrorCode.DelegationTokenNotFound)
+                ThrowIfRefused(error, message: null);
+            await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Tokens.ContainsKey(id)));
+            call.Rights.Audit($"deleted delegation-token/{id}");
+        }
+    }
+
     private static bool IsGrant(Acl acl) => AmqpAclNames.Includes(acl) && acl.Permission == PermissionType.Allow;
 
     private static AlterUserScramCredentialsRequest.ScramCredentialUpsertion CredentialOf(
@@ -230,13 +249,18 @@ internal sealed class UserDirectory(ApiCall call)
             ThrowIfRefused(result.ErrorCode, result.ErrorMessage)
         );
 
-    /// <summary>A name may have rights without a password, for a certificate or a token. A password for it would take them over.</summary>
+    /// <summary>
+    /// A name may have rights without a password, for a certificate or a token. A password for it would take them over. The token of a user
+    /// of this API does not count, because every user can make one.
+    /// </summary>
     private bool BelongsToKafka(string user) =>
         IsSuperUser(user)
         || call.Node.Runtime.Authentication.HasPlainUser(user)
-        || (Exists(user) && HashOf(user) is null)
-        || !AclsOf(user).All(AmqpAclNames.Includes)
-        || Image.Credentials.Tokens.Values.Any(token => token.Owner == $"{Principal.User(user)}");
+        || (HashOf(user) is null && (Exists(user) || TokensOf(user) is [_, ..]))
+        || !AclsOf(user).All(AmqpAclNames.Includes);
+
+    private List<string> TokensOf(string user) =>
+        [.. Image.Credentials.Tokens.Values.Where(token => token.Owner == $"{Principal.User(user)}").Select(token => token.TokenId)];
 
     private bool IsSuperUser(string user) => call.Node.Authorizer.Policy?.SuperUsers.Contains(Principal.User(user)) == true;
 

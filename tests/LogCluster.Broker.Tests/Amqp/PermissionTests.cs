@@ -27,6 +27,7 @@ public sealed class PermissionTests : IDisposable
         ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
         ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}"),
         ("amqp.virtual.hosts", "/,bank,bank:old"),
+        ("delegation.token.secret.key", "secret"),
     ])
     {
         User = "admin",
@@ -299,6 +300,25 @@ public sealed class PermissionTests : IDisposable
         Expect(204, "admin", "PUT permissions/bank/planner", All);
         _node.Wait(5);
         Assert.Equal(1, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
+    }
+
+    [Fact]
+    public void A_delegation_token_does_not_shield_a_user_and_ends_with_it()
+    {
+        AddBoss();
+        Expect(201, "boss", "PUT users/clerk", Password);
+        Expect(201, "boss", "PUT permissions/bank/clerk", All);
+        foreach (var owner in new[] { "clerk", "batch" })
+        {
+            var request = new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = owner };
+            Assert.Equal(ErrorCode.None, _node.Call(request, version: 3).ErrorCode);
+        }
+
+        Expect(401, "boss", "PUT users/batch", Password);
+        Expect(204, "boss", "DELETE permissions/bank/clerk");
+        Expect(204, "boss", "DELETE users/clerk");
+        var tokens = _node.Call(new DescribeDelegationTokenRequest { Owners = null }, version: 3).Tokens;
+        Assert.Equal("batch", Assert.Single(tokens).PrincipalName);
     }
 
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
