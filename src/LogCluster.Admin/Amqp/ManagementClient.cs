@@ -134,8 +134,14 @@ public sealed class ManagementClient(Cluster cluster)
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
+            Limit = (string?)row["topic"] == (string?)row["group"] ? new(LimitOf("max-length"), LimitOf("max-length-bytes")) : default,
             Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
         };
+
+        long? LimitOf(string key) =>
+            new[] { row["arguments"]?[$"x-{key}"], row["effective_policy_definition"]?[key] }
+                .Select(value => long.TryParse($"{value}", CultureInfo.InvariantCulture, out var limit) ? limit : (long?)null)
+                .Min();
 
         double? RateOf(string name) => (double?)row["message_stats"]?[$"{name}_details"]?["rate"];
     }
@@ -261,9 +267,14 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     public required string? Policy { get; init; }
 
+    public required LengthLimit Limit { get; init; }
+
     /// <summary>Empty in a list of queues.</summary>
     public required QueueConsumer[] Consumers { get; init; }
 }
+
+/// <summary>The most ready messages that a queue keeps, and the most bytes of their bodies. Null is no limit.</summary>
+internal readonly record struct LengthLimit(long? Count, long? Bytes);
 
 /// <summary>The messages of a queue, and its rates a second. Null is unknown: a queue that is down has no figures.</summary>
 public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consumers)

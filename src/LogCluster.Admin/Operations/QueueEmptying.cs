@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
@@ -26,18 +27,24 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         var guard = (await OffsetPlan.OfAsync(admin, queue.RequireGroup(), [])).Warnings;
         var pauses = guard.Contains(new PlanWarning.GroupRunning(queue.RequireGroup(), CanBeHeld: true));
         List<PlanWarning> warnings = pauses ? [new PlanWarning.ConsumersPaused()] : [.. guard];
+        var ids = await TopicIdsAsync();
         if (target is null)
-            return new(ready + unacknowledged, pauses, [new PlanWarning.MessagesPurged(ready + unacknowledged, KeptCount: 0), .. warnings]);
+            return new(ready + unacknowledged, pauses, [new PlanWarning.MessagesPurged(ready + unacknowledged, KeptCount: 0), .. warnings])
+            {
+                TopicIds = ids,
+            };
 
         var topic = target.RequireTopic();
         if (queue.Topics.Contains(topic, StringComparer.Ordinal))
             throw new AdminException($"The queue {queue.Name} reads the topic {topic} itself, so it would get the messages again.");
-        _ = await FindExactAsync();
+        var messages = await FindExactAsync();
+        if (target.Limit != default)
+            _ = await ReadFittingAsync(messages, target, CancellationToken.None).LongCountAsync();
         if (unacknowledged > 0)
             warnings.Add(new PlanWarning.UnacknowledgedMoved(unacknowledged));
         if (!target.IsDeclared)
             warnings.Add(new PlanWarning.RecordsRepeated(topic));
-        return new(ready + unacknowledged, pauses, warnings);
+        return new(ready + unacknowledged, pauses, warnings) { TopicIds = ids };
     }
 
     /// <summary>Returns the number of messages. A move copies them first, so a failure may double some, but loses none.</summary>
@@ -54,7 +61,10 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         {
             await (plan.Pauses ? admin.Holds.HoldAsync(group) : admin.Holds.RequireChangeableAsync(group));
             var messages = await (target is null ? OpenMessages.FindAsync(admin, queue) : FindExactAsync());
-            var count = target is null ? plan.Count : await CopyAsync(messages, target.RequireTopic(), cancellation);
+            var count = target is null ? plan.Count : await CopyAsync(messages, target, cancellation);
+            // Records are read, written and ended by the names of their topics, which a new queue of the same name gets too.
+            if (plan.TopicIds.Except(await TopicIdsAsync()).Select(topic => topic.Name).FirstOrDefault() is { } deleted)
+                throw new AdminException($"The topic {deleted} was deleted meanwhile, so no message of {queue.Name} was ended.");
             await admin.Commits.EndBelowAsync(group, messages.Ends);
             return count;
         }
@@ -73,15 +83,47 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
                     + "it has priorities, or Apache Kafka or an older node keeps its state. A move would repeat them."
             );
 
-    private async Task<long> CopyAsync(OpenMessages messages, string topic, CancellationToken cancellation)
+    private async Task<List<(string Name, Uuid Id)>> TopicIdsAsync() =>
+        [
+            .. (await admin.Cluster.DescribeAsync([.. queue.Topics, .. target?.Topics ?? []])).Topics.Values.Select(one =>
+                (one.Name, one.Id)
+            ),
+        ];
+
+    /// <summary>Throws at the first message for which the queue has no room. It would drop others for that, or pass its limit.</summary>
+    private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(
+        OpenMessages messages,
+        QueueInfo into,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        var (count, bytes) = (into.Figures.Ready ?? 0, 0L);
+        if (into.Limit.Bytes is not null)
+        {
+            await foreach (var record in (await OpenMessages.FindAsync(admin, into)).ReadAsync(cancellation))
+                bytes += record.Value?.Length ?? 0;
+        }
+
+        await foreach (var record in messages.ReadAsync(cancellation))
+        {
+            (count, bytes) = (count + 1, bytes + (record.Value?.Length ?? 0));
+            if (count > into.Limit.Count || bytes > into.Limit.Bytes)
+                throw new AdminException(
+                    $"The messages of {queue.Name} do not fit into the length limit of {into.Name}, so they stay. Choose another queue."
+                );
+            yield return record;
+        }
+    }
+
+    private async Task<long> CopyAsync(OpenMessages messages, QueueInfo into, CancellationToken cancellation)
     {
         var count = 0L;
         using var producer = await RecordProducer.CreateAsync(
             admin.Cluster,
-            await admin.Cluster.RequireTopicAsync(topic),
+            await admin.Cluster.RequireTopicAsync(into.RequireTopic()),
             new() { Codec = CompressionCodec.Gzip }
         );
-        await foreach (var record in messages.ReadAsync(cancellation))
+        await foreach (var record in ReadFittingAsync(messages, into, cancellation))
         {
             await producer.AppendAsync(
                 partition: null,
@@ -99,4 +141,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
 }
 
 /// <summary>The messages that a queue would lose now, and whether its consumers must be held for that.</summary>
-public sealed record EmptyingPlan(long Count, bool Pauses, IReadOnlyList<PlanWarning> Warnings);
+public sealed record EmptyingPlan(long Count, bool Pauses, IReadOnlyList<PlanWarning> Warnings)
+{
+    /// <summary>The topics of both queues.</summary>
+    internal List<(string Name, Uuid Id)> TopicIds { get; init; } = [];
+}

@@ -65,6 +65,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
             Bindings = bindings,
             Arguments = queue.Arguments,
             Policy = queue.Policy,
+            Limit = queue.Limit,
         };
 
     private static IEnumerable<QueueConsumer> MembersOf(DiagnosedGroup? group) =>
@@ -130,6 +131,8 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     public string[] Arguments { get; init; } = [];
 
     public string? Policy { get; init; }
+
+    internal LengthLimit Limit { get; init; }
 
     public bool IsDeclared => Vhost.Length > 0;
 

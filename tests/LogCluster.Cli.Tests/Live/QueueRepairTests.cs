@@ -1,4 +1,9 @@
+using LogCluster.Admin;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Operations;
+using LogCluster.Admin.Queues;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Networking;
 using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
@@ -35,6 +40,41 @@ public sealed class QueueRepairTests
         foreach (var command in commands)
             (await logctl.RunAsync($"{command} --execute")).Failed(1, "is in another virtual host, 'shop'");
         await logctl.LinesAsync("queues skip pay --dead-letter shop.parked-queue --execute");
+    }
+
+    [Fact]
+    public async Task A_move_ends_no_message_that_its_target_does_not_keep()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        foreach (var queue in (string[])["from", "to", "short --config x-max-length=1", "small --config x-max-length-bytes=3"])
+            await logctl.LinesAsync($"queues create {queue}");
+        await logctl.LinesAsync("queues publish from", "aa\nbb");
+        foreach (var target in (string[])["short", "small"])
+            (await logctl.RunAsync($"queues move from {target} --execute")).Failed(1, "do not fit");
+
+        var address = new Uri($"kafka://{node.Brokers.Bootstrap}");
+        using var admin = new AdminClient(
+            new ClusterAccess(
+                new CountingNetwork(),
+                TimeProvider.System,
+                "test",
+                [new PeerAddress(address.Host, address.Port)],
+                Wait.Patience
+            )
+        );
+        var survey = new QueueSurvey(admin, CancellationToken.None);
+        foreach (var replaced in (string[])["to", "from"])
+        {
+            var move = new QueueEmptying(admin, await survey.RequireAsync("from"), await survey.RequireAsync("to"));
+            var plan = await move.PlanAsync();
+            await logctl.LinesAsync($"queues delete {replaced} --execute");
+            await logctl.LinesAsync($"queues create {replaced}");
+            await logctl.LinesAsync($"queues publish {replaced}", "aa\nbb");
+            var refusal = await Assert.ThrowsAsync<AdminException>(() => move.ApplyAsync(plan, CancellationToken.None));
+            Assert.Contains($"{replaced}-queue was deleted", refusal.Message, StringComparison.Ordinal);
+            Assert.Equal(["aa", "bb"], await logctl.ColumnsAsync("queues peek from", "value"));
+        }
     }
 
     private static Task<AmqpNodes> StartAsync() =>
