@@ -71,6 +71,9 @@ public sealed class ManagementClient(Cluster cluster)
     internal Task<List<(string Topic, bool IsLast)>> DeadLetterTopicsAsync() =>
         ListAsync(row => ($"{row["topic"]}", (bool)row["last"]!), "dead-letter-topics");
 
+    /// <summary>The own topics of the queues whose dead letters may reach the queue with this topic.</summary>
+    internal Task<List<string>> DeadLetterOriginsAsync(string topic) => ListAsync(row => $"{row["topic"]}", "dead-letter-topics", topic);
+
     internal async Task<bool> HasAsync(params string[] path) => await GetAsync(path) is not null;
 
     /// <summary>Declares a durable queue. An argument that looks like a whole number or a flag becomes one.</summary>

@@ -4,6 +4,7 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
+using LogCluster.Admin.Queues;
 using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.DeadLetters;
@@ -45,7 +46,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     {
         var fetcher = await query.OpenAsync(admin);
         var ledger = await RedriveLedger.ReadForDisplayAsync(admin, query.Topic);
-        await foreach (var letter in fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(query.Filter.Matches))
+        await foreach (var letter in fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(await query.SelectorAsync(admin)))
             yield return (letter, ledger.Covers(letter));
     }
 
@@ -146,19 +147,37 @@ public sealed record DeadLetterQuery(
     OffsetPosition? To = null
 )
 {
+    /// <summary>
+    /// The share group whose open messages the letters are. That of an AMQP queue behind a dead-letter exchange counts anyway.
+    /// </summary>
+    internal string? Queue { get; init; }
+
+    private bool IsFromStart => From is null or OffsetPosition.Earliest;
+
+    /// <summary>Selects the letters that match the filter, and that their queue has not finished.</summary>
+    internal async Task<Func<DeadLetter, bool>> SelectorAsync(AdminClient admin)
+    {
+        if ((Queue ?? (IsFromStart && await IsOfQueueAsync(admin) ? Topic : null)) is not { } group)
+            return Filter.Matches;
+        var open = await OpenMessages.FindAsync(admin, group);
+        return letter => Filter.Matches(letter) && open.Includes(letter.Record);
+    }
+
     internal async Task<RecordFetcher> OpenAsync(AdminClient admin) =>
         await admin.Records.OpenAsync(
             Partition is { } only ? [new(Topic, only)] : (await admin.Cluster.RequireTopicAsync(Topic)).Ids,
-            From is null or OffsetPosition.Earliest ? await FindQueueStartAsync(admin) : From,
+            IsFromStart ? await FindQueueStartAsync(admin) : From,
             To
         );
 
     /// <summary>The topic of an AMQP queue still has the letters that were acknowledged or purged there.</summary>
     private async Task<OffsetPosition?> FindQueueStartAsync(AdminClient admin) =>
-        (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic)
-        && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
+        await IsOfQueueAsync(admin) && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
             ? new OffsetPosition.At(start.Offset)
             : null;
+
+    private async Task<bool> IsOfQueueAsync(AdminClient admin) =>
+        (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic);
 }
 
 /// <summary>The dead letters of one origin, group and reason, with the timestamps of the first and the last.</summary>

@@ -75,13 +75,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         }
     }
 
-    private async Task<OpenMessages> FindExactAsync() =>
-        await OpenMessages.FindAsync(admin, queue) is { IsExact: true } messages
-            ? messages
-            : throw new AdminException(
-                $"The queue {queue.Name} has finished some messages out of order, and does not say which: "
-                    + "it has priorities, or Apache Kafka or an older node keeps its state. A move would repeat them."
-            );
+    private Task<OpenMessages> FindExactAsync() => OpenMessages.FindExactAsync(admin, queue, "A move");
 
     private async Task<List<(string Name, Uuid Id)>> TopicIdsAsync() =>
         [

@@ -47,7 +47,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
     }
 
     /// <summary>The letters are the queue's own messages, and no consumer will take them.</summary>
-    private bool EndsLetters(DeadLetterQuery query) => query.From is not null && queue.Figures is { Consumers: 0, Ready: > 0 };
+    private bool EndsLetters(DeadLetterQuery query) => query.Queue is not null && queue.Figures is { Consumers: 0, Ready: > 0 };
 
     private async Task<DeadLetterQuery> QueryAsync()
     {
@@ -55,8 +55,9 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         if (!queue.IsDeclared && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } own)
             return new(own, filter with { Group = group });
         // The topic still has the letters that the queue has finished.
+        _ = await OpenMessages.FindExactAsync(admin, queue, "A redrive");
         return (await admin.Commits.FetchAsync(group)).ToList() is [var (id, start)]
-            ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset))
+            ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset)) { Queue = group }
             : throw new AdminException($"The queue {queue.Name} has no dead-letter topic, and does not read exactly one partition.");
     }
 

@@ -125,10 +125,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         var logStart = (await admin.Offsets.FindAsync([partition], OffsetClient.Earliest))[partition].Offset;
         ledger.ForgetBelow(partition, logStart);
         var from = fetcher.Positions[partition];
-        var open = fetcher
-            .ReadAsync(cancellation)
-            .Select(DeadLetter.Of)
-            .Where(letter => query.Filter.Matches(letter) && !ledger.Covers(letter));
+        var isSelected = await query.SelectorAsync(admin);
+        var open = fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(letter => isSelected(letter) && !ledger.Covers(letter));
         var refused = new List<long>();
         await foreach (var chunk in open.Chunk(ChunkSize))
         {

@@ -9,7 +9,8 @@ namespace LogCluster.Admin.Operations;
 /// <summary>
 /// The topics that a redrive may read and write because a header says so. Any writer of a dead-letter topic can forge that header, and the
 /// redrive has the rights of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
-/// dead-letter topic, or the settings of an exchange. A target whose owner has lost a right does not count. Immutable.
+/// dead-letter topic, the settings of an exchange, or AMQP's way from that queue to this one. A target whose owner has lost a right does
+/// not count. Immutable.
 /// </summary>
 /// <param name="confirmed">Null trusts all.</param>
 /// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any right on that of a topic.</param>
@@ -31,7 +32,13 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
             from topic in exchange.Bindings.Select(binding => binding.Split(':')[0]).Concat(exchange.SideTopics).Append(exchange.Topic.Name)
             where !denied.Contains((ResourceName.Topic(exchange.Topic.Name), topic))
             select topic;
-        return new(query.Topic, [.. ofExchanges], trustsName: !await MayBeOfAmqpAsync(admin, query.Topic));
+        return await MayBeOfAmqpAsync(admin, query.Topic)
+            ? new(
+                query.Topic,
+                [.. ofExchanges, .. await new ManagementClient(admin.Cluster).DeadLetterOriginsAsync(query.Topic)],
+                trustsName: false
+            )
+            : new(query.Topic, [.. ofExchanges], trustsName: true);
     }
 
     /// <summary>Throws <see cref="AdminException"/> for an origin that only a header names.</summary>

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Protocol;
 
@@ -23,9 +24,21 @@ public sealed class OpenMessages
     /// <summary>The offset after the last message, for each partition that has any.</summary>
     internal Dictionary<TopicPartition, long> Ends { get; } = [];
 
-    public static async Task<OpenMessages> FindAsync(AdminClient admin, QueueInfo queue)
+    public static Task<OpenMessages> FindAsync(AdminClient admin, QueueInfo queue) => FindAsync(admin, queue.RequireGroup());
+
+    /// <summary>For work that would repeat finished messages. Throws <see cref="AdminException"/> unless they are known.</summary>
+    /// <param name="work">Begins a sentence.</param>
+    internal static async Task<OpenMessages> FindExactAsync(AdminClient admin, QueueInfo queue, string work) =>
+        await FindAsync(admin, queue) is { IsExact: true } messages
+            ? messages
+            : throw new AdminException(
+                $"The queue {queue.Name} has finished some messages out of order, and does not say which: "
+                    + $"it has priorities, or Apache Kafka or an older node keeps its state. {work} would repeat them."
+            );
+
+    internal static async Task<OpenMessages> FindAsync(AdminClient admin, string group)
     {
-        var states = await admin.Commits.OutlineAsync(queue.RequireGroup());
+        var states = await admin.Commits.OutlineAsync(group);
         var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys));
         foreach (var (id, state) in states)
         {
@@ -41,6 +54,10 @@ public sealed class OpenMessages
 
         return found;
     }
+
+    /// <summary>False for a record that the queue is known to have finished.</summary>
+    internal bool Includes(ConsumedRecord record) =>
+        _live.GetValueOrDefault(record.Partition)?.Exists(span => span.First <= record.Offset && record.Offset < span.End) != false;
 
     /// <summary>In the order of each partition.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)

@@ -1,3 +1,4 @@
+using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -9,6 +10,31 @@ internal static class DeadLetterTargets
 {
     public static ManagementResponse List(ApiCall call) =>
         call.Many(Find(call), queue => new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Options.DeadLetterExchange is null });
+
+    /// <summary>
+    /// The queues whose dead letters may reach the one with this topic. A redrive writes to these on the word of a header, so the list
+    /// lacks the queues over Kafka's topics, and each way whose maker has lost a right.
+    /// </summary>
+    public static ManagementResponse ListOrigins(ApiCall call, string topic)
+    {
+        var queues = call.Visible<AmqpQueue>(host: null).FindAll(queue => queue.Record.OwnsTopic);
+        HashSet<Destination> entries = [.. queues.Where(queue => queue.Record.Topic == topic)];
+        for (var open = new Stack<Destination>(entries); open.TryPop(out var target); )
+        {
+            foreach (var (source, binding) in call.Topology.BindingsTo(target))
+            {
+                if (new RouteOwner(binding.Owner).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target) && entries.Add(source))
+                    open.Push(source);
+            }
+        }
+
+        return call.Many(queues.Where(IsOrigin), queue => new() { ["topic"] = queue.Record.Topic });
+
+        bool IsOrigin(AmqpQueue queue) =>
+            EntryOf(queue, call) is { } entry
+            && entries.Contains(entry)
+            && new OnwardRoute(queue, queue.Options, call.Topology, call.Node).FindDenial() is null;
+    }
 
     public static IEnumerable<AmqpQueue> Find(ApiCall call)
     {

@@ -123,6 +123,7 @@ internal static class ManagementApi
             // Our own list, which declares no standard exchange and so needs no right in any virtual host.
             ["declared-exchanges"] => call.Many(call.Visible<AmqpExchange>(host: null), new ExchangeCalls(call).RowOf),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
+            ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),
             _ => MissingFeatures.Read(call),
         };
     }

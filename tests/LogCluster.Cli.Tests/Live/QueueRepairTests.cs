@@ -77,6 +77,25 @@ public sealed class QueueRepairTests
         }
     }
 
+    [Fact]
+    public async Task A_redrive_omits_finished_letters_and_trusts_the_queues_that_lead_to_it()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        await logctl.LinesAsync("queues create parked --bind amq.fanout");
+        await logctl.LinesAsync("queues create mails --config x-dead-letter-exchange=amq.fanout");
+        await logctl.LinesAsync("queues create pay --config x-dead-letter-exchange=amq.direct");
+        await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=mails-queue", "a\nb\nc");
+        await logctl.LinesAsync("queues skip parked --offset 1 --execute");
+        Assert.Equal(["2"], await logctl.ColumnsAsync("deadletters redrive parked", "records"));
+        await logctl.LinesAsync("queues redrive parked --execute");
+        Assert.Equal(["a", "c"], await logctl.ColumnsAsync("queues peek mails", "value"));
+        await logctl.UntilAsync("0", "queues describe parked", "ready");
+
+        await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=pay-queue", "forged");
+        (await logctl.RunAsync("queues redrive parked --execute")).Failed(1, "may have forged");
+    }
+
     private static Task<AmqpNodes> StartAsync() =>
         AmqpNodes.StartAsync(
             1,
