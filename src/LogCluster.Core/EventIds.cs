@@ -38,6 +38,7 @@ public static class EventIds
     public const int RabbitLoginsRequired = 1032;
     public const int LimitReached = 1035;
     public const int GroupMemoryShort = 1036;
+    public const int RabbitInstallationIncomplete = 1037;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
     public const int ControllerElected = 2001;

@@ -13,6 +13,9 @@ public static class AmqpAclNames
 
     public const string TagStart = "amqp-tag:";
 
+    /// <summary>Begins the name that says which password a start of the node has set. It grants nothing.</summary>
+    public const string InstalledStart = "amqp-installed:";
+
     public static bool Includes(Acl acl) =>
         acl.Type == ResourceType.Topic
         && acl.Name.StartsWith("amqp", StringComparison.Ordinal)

@@ -13,6 +13,14 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     /// <summary>So many sessions declare side by side, and share the writes of the topology.</summary>
     private const int Lanes = 16;
 
+    private readonly HashSet<(string Section, int Index)> _skipped = [];
+
+    /// <summary>Only for the import at a start: gets a clause about each thing that it leaves undone.</summary>
+    public Action<string>? Warn { get; init; }
+
+    /// <summary>A refused entry goes to <see cref="Warn"/>, and the import goes on.</summary>
+    public bool SkipsRefused { get; init; }
+
     /// <summary>An export is complete or refused, because it serves as a backup.</summary>
     public ManagementResponse Export()
     {
@@ -71,18 +79,24 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             .With(entry)
             .Request;
 
-    /// <summary>Changes nothing if its check refuses an entry. After any other failure it may be repeated.</summary>
+    /// <summary>
+    /// Without <see cref="SkipsRefused"/> it changes nothing if its check refuses an entry. After any other failure it may be repeated.
+    /// </summary>
     public async Task<ManagementResponse> ImportAsync()
     {
-        if (new DefinitionCheck(call, host).Run() is [var (section, index, cause), ..])
-            throw new AmqpException(
-                cause.Code == ReplyCode.AccessRefused ? cause.Code : ReplyCode.PreconditionFailed,
-                $"{cause.Message} (entry {index + 1} of {section})"
-            );
-        foreach (var entry in host is null ? call.Body.Items("vhosts") : [])
-            await new HostCalls(call).PutAsync(entry.Name("name"), entry);
-        foreach (var entry in call.Body.Items("policies"))
-            await new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry);
+        foreach (var (section, index, cause) in new DefinitionCheck(call, host).Run())
+        {
+            var reason = $"{cause.Message} (entry {index + 1} of {section})";
+            if (!SkipsRefused)
+                throw new AmqpException(cause.Code == ReplyCode.AccessRefused ? cause.Code : ReplyCode.PreconditionFailed, reason);
+            _skipped.Add((section, index));
+            Warn?.Invoke(reason);
+        }
+
+        foreach (var entry in host is null ? EntriesOf("vhosts") : [])
+            await TryAsync(() => new HostCalls(call).PutAsync(entry.Name("name"), entry));
+        foreach (var entry in EntriesOf("policies"))
+            await TryAsync(() => new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry));
         await DeclareAsync("exchanges", (client, entry) => client.DeclareAsync(entry.AsExchange(entry.Name("name"))));
         await DeclareAsync("queues", (client, entry) => client.DeclareAsync(entry.AsQueue(entry.Name("name"))));
         await DeclareAsync("bindings", (client, entry) => client.BindAsync(BindingIn(HostOf(entry), entry)));
@@ -94,13 +108,37 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
 
     private async Task ImportUsersAsync()
     {
-        var (users, permissions) = (call.Body.Items("users"), call.Body.Items("permissions"));
+        var (users, permissions) = (EntriesOf("users"), EntriesOf("permissions"));
         foreach (var entry in users)
-            await new UserCalls(call).PutAsync(entry.Name("name"), entry);
+            await TryAsync(() => ImportUserAsync(entry.Name("name"), entry));
         foreach (var entry in permissions)
-            await new PermissionCalls(call).PutAsync(entry.Name("vhost"), entry.Name("user"), entry);
+            await TryAsync(() => new PermissionCalls(call).PutAsync(entry.Name("vhost"), entry.Name("user"), entry));
         if (users.Count + permissions.Count > 0)
             await call.SpreadMetadataAsync();
+    }
+
+    private async Task ImportUserAsync(string user, JsonInput entry)
+    {
+        if (call.Request.Caller != AmqpAccess.Installer)
+            await new UserCalls(call).PutAsync(user, entry);
+        else if (!await new UserCalls(call).InstallAsync(user, entry))
+            Warn?.Invoke($"the user '{user}' keeps the password that somebody has set for it");
+    }
+
+    private List<JsonInput> EntriesOf(string section) =>
+        [.. call.Body.Items(section).Where((_, index) => !_skipped.Contains((section, index)))];
+
+    /// <summary>The check cannot foresee every refusal, such as that of a quota.</summary>
+    private async Task TryAsync(Func<Task> change)
+    {
+        try
+        {
+            await change();
+        }
+        catch (AmqpException e) when (SkipsRefused && ManagementResponse.Of(e).Status < 500)
+        {
+            Warn?.Invoke(e.Message);
+        }
     }
 
     /// <summary>A user of Kafka's protocol belongs to the definitions only if it has a permission or a tag.</summary>
@@ -126,16 +164,18 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
 
     private async Task DeclareAsync(string section, Func<DirectSession, JsonInput, Task> declare)
     {
-        foreach (var entries in call.Body.Items(section).GroupBy(HostOf, StringComparer.Ordinal))
+        foreach (var entries in EntriesOf(section).GroupBy(HostOf, StringComparer.Ordinal))
+            await Task.WhenAll(entries.Chunk((entries.Count() / Lanes) + 1).Select(lane => DeclareAllAsync(entries.Key, lane)));
+
+        async Task DeclareAllAsync(string virtualHost, JsonInput[] lane)
         {
-            var lanes = entries
-                .Chunk((entries.Count() / Lanes) + 1)
-                .Select(lane => call.AsAdministratorAsync(call.Existing(entries.Key), async client =>
+            // A refusal ends its session, so the entries after it get a new one.
+            for (var next = 0; next < lane.Length; next++)
+                await TryAsync(() => call.AsAdministratorAsync(call.Existing(virtualHost), async client =>
                     {
-                        foreach (var entry in lane)
-                            await declare(client, entry);
+                        for (; next < lane.Length; next++)
+                            await declare(client, lane[next]);
                     }));
-            await Task.WhenAll(lanes);
         }
     }
 }

@@ -108,7 +108,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     {
         if (IsOpenGuest(user) && RabbitHashes.Fits(UserCalls.HashIn(entry) ?? [], user))
             return;
-        // Two systems may have given one name to different people. Only the operator's own file decides that they are the same.
+        // Two systems may have given one name to different people. The operator's own file replaces no such password anyway.
         if (new UserCalls(call).Check(user, entry) is not null && call.Users.IsForeign(user) && call.Request.Caller != AmqpAccess.Installer)
             throw AmqpException.Precondition($"'{user}' is a user of Kafka's protocol, whose password and rights no import takes over");
     }

@@ -1,9 +1,11 @@
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Security.Sasl;
 
@@ -29,15 +31,28 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             var hadUsers = HasUsers(call);
             if (User is not null)
                 RequireLogins(call, User);
+            bool? isInUse = null;
             foreach (var file in Definitions)
             {
                 origin = file.Origin;
-                await ImportAsync(
-                    new(gateway, call.Request with { ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(file.Json) })
+                var import = new ApiCall(
+                    gateway,
+                    call.Request with
                     {
-                        AdmitsGuest = User?.OwnsCluster == true,
+                        ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(file.Json),
                     }
-                );
+                )
+                {
+                    AdmitsGuest = User?.OwnsCluster == true,
+                };
+                await PrepareAsync(import);
+                // Clients can make an entry fail, for instance by declaring its queue anew. That must not keep the node from starting.
+                isInUse ??= call.Topology.Destinations.Count > 0;
+                await new DefinitionCalls(import, host: null)
+                {
+                    SkipsRefused = isInUse.Value,
+                    Warn = reason => Warn(call, $"in {file.Origin}, {reason}"),
+                }.ImportAsync();
             }
 
             origin = User?.Origin;
@@ -60,6 +75,9 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         }
     }
 
+    private static void Warn(ApiCall call, string reason) =>
+        call.Node.Runtime.Logging.Of(LogArea.Node).LogRabbitInstallationIncomplete(reason);
+
     private static bool HasUsers(ApiCall call) =>
         call.Users.Names.Any(user => call.Users.HashOf(user) is not null || call.Users.GrantsOf(user) is [_, ..]);
 
@@ -75,14 +93,13 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             throw AmqpException.Precondition($"guest would still get in at {open}, which asks for no login");
     }
 
-    private static async Task ImportAsync(ApiCall call)
+    private static async Task PrepareAsync(ApiCall call)
     {
         // Release 0.9.0 would give the owner of these bindings no rights.
         if (call.Node.Authorizer.Policy is not null && call.Node.Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel)
             throw AmqpException.Precondition("the upgrade of the cluster is not finalized");
         await call.ReadBodyAsync();
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
-        await new DefinitionCalls(call, host: null).ImportAsync();
     }
 
     /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
@@ -103,7 +120,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
                     },
                 ]
             );
-        await call.Users.SetPasswordAsync(user.Name, RabbitHashes.Of(user.Password), user.Password);
+        await call.Users.InstallPasswordAsync(user.Name, RabbitHashes.Of(user.Password), user.Password);
     }
 }
 

@@ -89,6 +89,23 @@ internal sealed class UserCalls(ApiCall call)
         return ManagementResponse.Stored(isNew);
     }
 
+    /// <summary>The same at a start, which undoes no change of a password. False if the user keeps another one for that reason.</summary>
+    public async Task<bool> InstallAsync(string user, JsonInput json)
+    {
+        var (hash, present, isNew) = (Check(user, json), Users.HashOf(user) ?? [], !Users.Exists(user));
+        await SetTagsAsync(user, json.Words("tags"), dropsPermissions: isNew);
+        if (hash is null && !isNew)
+            return true;
+        var clear = json.Text("password", "") is { Length: > 0 } text ? text : null;
+        hash = RabbitHashes.Fits(present, clear ?? "") ? present : hash ?? RabbitHashes.OfNoPassword();
+        if (!isNew && !hash.AsSpan().SequenceEqual(present) && !Users.HasInstalledPassword(user))
+            return false;
+        await Users.InstallPasswordAsync(user, hash, clear);
+        if (clear is not null && !isNew)
+            await Users.CompletePasswordAsync(user, clear);
+        return true;
+    }
+
     public Task SetTagsAsync(string user, List<string> tags, bool dropsPermissions) =>
         Users.ReplaceAsync(
             Users.GrantsOf(user).FindAll(acl => dropsPermissions || UserDirectory.IsTag(acl)),

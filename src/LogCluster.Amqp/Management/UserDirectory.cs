@@ -161,6 +161,20 @@ internal sealed class UserDirectory(ApiCall call)
             call.Rights.Audit($"set the password of user/{user}");
     }
 
+    /// <summary>Whether it still has the password that <see cref="InstallPasswordAsync"/> has set.</summary>
+    public bool HasInstalledPassword(string user) => HashOf(user) is { } hash && GrantsOf(user).Contains(MarkOf(user, hash));
+
+    /// <summary>Sets a password from the settings of the node. Its mark comes first, so a crash leaves none without it.</summary>
+    public async Task InstallPasswordAsync(string user, byte[] hash, string? password)
+    {
+        var marks = GrantsOf(user).FindAll(acl => acl.Name.StartsWith(AmqpAclNames.InstalledStart, StringComparison.Ordinal));
+        var mark = MarkOf(user, hash);
+        if (!marks.Contains(mark))
+            await ReplaceAsync([], [mark]);
+        await SetPasswordAsync(user, hash, password);
+        await ReplaceAsync(marks.FindAll(other => other != mark), []);
+    }
+
     /// <summary>Gives SCRAM the password of a user of whom only the hash was known. Any other password changes nothing.</summary>
     public async Task CompletePasswordAsync(string user, string password)
     {
@@ -204,6 +218,9 @@ internal sealed class UserDirectory(ApiCall call)
             call.Rights.Audit($"deleted delegation-token/{id}");
         }
     }
+
+    private static Acl MarkOf(string user, byte[] hash) =>
+        Allow(user, AclOperation.Describe, AmqpAclNames.InstalledStart + RabbitHashes.SaltOf(hash));
 
     private static bool IsGrant(Acl acl) => AmqpAclNames.Includes(acl) && acl.Permission == PermissionType.Allow;
 

@@ -67,4 +67,11 @@ public static partial class AmqpEvents
             + "If it leads __amqp_topology, they cannot use any queue"
     )]
     public static partial void LogAmqpPeerRunsKafka(this ILogger logger, NodeId broker);
+
+    [LoggerMessage(
+        EventId = EventIds.RabbitInstallationIncomplete,
+        Level = LogLevel.Warning,
+        Message = "The start leaves a part of RabbitMQ's settings undone: {Reason}"
+    )]
+    public static partial void LogRabbitInstallationIncomplete(this ILogger logger, string reason);
 }

@@ -144,6 +144,33 @@ public sealed class RabbitUserTests : IDisposable
         await api.UntilAsync("/; bank; old; shop", "vhosts", "name");
     }
 
+    [Fact]
+    public async Task A_restart_survives_what_clients_have_changed_and_undoes_no_password()
+    {
+        await using var node = await StartWithDefinitionsAsync();
+        using (var before = new ApiClient(node.ApiPorts[0], "app:secret"))
+        {
+            await before.ExpectAsync(204, "DELETE queues/shop/orders");
+            await before.ExpectAsync(201, "PUT queues/shop/orders", """{"durable":true,"arguments":{"x-message-ttl":600000}}""");
+            await before.ExpectAsync(204, "PUT users/clerk", new { password = "rotated" });
+        }
+
+        var changed = Definitions
+            .Replace(
+                "\"password_hash\": \"kI3GCoddVAsXQSktqDOKtLOvCCqNegvl/qkKwkS85JvcHs1y\"",
+                "\"password\": \"third\"",
+                StringComparison.Ordinal
+            )
+            .Replace("\"queues\": [", "\"queues\": [{\"vhost\": \"shop\", \"name\": \"added\"}, ", StringComparison.Ordinal);
+        await File.WriteAllTextAsync(_file, changed);
+        await node.Nodes[0].RestartAsync(killed: false);
+        await RefuseAsync(node, "clerk:second");
+        await using var clerk = await ConnectAsync(node, "clerk:rotated");
+        using var boss = new ApiClient(node.ApiPorts[0], "boss:third");
+        Assert.Equal("added; orders", await boss.ReadAsync("queues/shop", "name"));
+        Assert.Contains(node.Nodes[0].Lines, line => line.Contains("inequivalent arg", StringComparison.Ordinal));
+    }
+
     private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
         AmqpClient.ConnectAsync($"amqp://{login}@127.0.0.1:{node.AmqpPorts[0]}/shop");
 
