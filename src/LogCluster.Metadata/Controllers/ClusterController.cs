@@ -69,7 +69,7 @@ public sealed class ClusterController : IStateMachine
             throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
-        _mutations = new MutationQuotas(_state, timers);
+        _mutations = new MutationQuotas(() => (_state.Image, _state.Defaults.Config, timers.ElapsedMs));
         DelegationTokens.ScheduleRemoval(_state, timers);
         return Bootstrap();
     }

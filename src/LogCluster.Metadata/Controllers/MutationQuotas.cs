@@ -1,31 +1,36 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
-using LogCluster.StateMachines;
 
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
 /// Limits how many partitions a client creates and deletes (KIP-599). A client earns its rate up to a window's worth, and one topic may put
-/// it into debt, so that no topic is too large. Derived state of the active controller.
+/// it into debt, so that no topic is too large. Derived state of the active controller, and of a node that creates topics for
+/// clients in its own name. Not thread-safe.
 /// </summary>
-internal sealed class MutationQuotas(ControllerState state, HostTimers timers)
+/// <param name="present">The metadata, the settings and the monotonic time, as they are now.</param>
+public sealed class MutationQuotas(Func<(MetadataImage Image, NodeConfig Config, long MonotonicMs)> present)
 {
     private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(
         () => new(),
         (account, monotonicMs) => account.FullAtMs <= monotonicMs
     );
 
+    /// <summary>Charges so many partitions. False if the client is in debt, and must try again later.</summary>
+    public bool TrySpend(QuotaEntity client, int partitions) => Open(new(client, Retries: true))?.Spend(partitions) is null;
+
     /// <summary>Returns how many partitions a request may create or delete; null for a request without a quota.</summary>
-    public MutationAllowance? Open(MutatingClient? client)
+    internal MutationAllowance? Open(MutatingClient? client)
     {
-        if (client is null || state.Image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
+        var (image, config, nowMs) = present();
+        if (client is null || image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
             return null;
-        var config = state.Defaults.Config;
         var windowMs = 1_000.0 * config.ControllerQuotaWindowNum * config.ControllerQuotaWindowSizeSeconds;
-        var account = _accounts.Open(quota, client.Entity, timers.ElapsedMs);
-        account.SetRate(quota.Rate, timers.ElapsedMs);
-        return new(account, timers.ElapsedMs + windowMs, client.Retries);
+        var account = _accounts.Open(quota, client.Entity, nowMs);
+        account.SetRate(quota.Rate, nowMs);
+        return new(account, nowMs + windowMs, client.Retries);
     }
 }
 

@@ -230,8 +230,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
         var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
         var described = Destination.Describe(Kind, exchange, session.VirtualHost);
         var protection = session.ProtectionOf(exchange) with { Operation = AclOperation.Create };
-        session.Rights.Require(described, AclOperation.Create, protection with { Resource = delayed });
-        session.Rights.Require(described, AclOperation.Create, protection with { Resource = due });
+        session.Rights.RequireCreation(described, protection with { Resource = delayed }, delayed.Name, session.VirtualHost);
+        session.Rights.RequireCreation(described, protection with { Resource = due }, due.Name, session.VirtualHost);
         session.Rights.Require(described, AclOperation.Read, protection with { Resource = Resource.Group(due.Name) });
         return new()
         {

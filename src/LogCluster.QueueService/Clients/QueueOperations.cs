@@ -230,7 +230,10 @@ internal sealed class QueueOperations(ClientSession session)
             FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
         };
         var queue = new AmqpQueue(record);
-        session.Rights.Require(queue, AclOperation.Create, queue.OwnProtection);
+        if (record.OwnsTopic)
+            session.Rights.RequireCreation(queue, queue.OwnProtection, record.Topic, session.VirtualHost);
+        else
+            session.Rights.Require(queue, AclOperation.Create, queue.OwnProtection);
         if (!queue.IsInMemory)
             session.Rights.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
         RequireDeadLettering(queue);

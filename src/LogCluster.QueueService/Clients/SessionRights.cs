@@ -48,6 +48,10 @@ internal sealed class SessionRights(AmqpContext node, Caller caller)
             throw Refusal(subject, denial);
     }
 
+    /// <summary>The right to create a queue or an exchange that gets this topic.</summary>
+    public void RequireCreation(object subject, Protection target, string topic, string virtualHost) =>
+        Require(subject, AclOperation.Create, target with { NeedsResource = _access.IsReservedForKafka(topic, virtualHost) });
+
     public void RequireOnCluster(string subject, AclOperation operation)
     {
         if (_access.OfKafka.Check(operation, Resource.Cluster) is not null)

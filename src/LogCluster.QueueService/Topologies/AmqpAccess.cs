@@ -51,6 +51,23 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
             rule.Permission == PermissionType.Allow && (rule.Name.StartsWith(prefix, StringComparison.Ordinal) || rule.CoversName(prefix))
         );
 
+    /// <summary>
+    /// Whether a new topic would lie in a prefix that an ACL gives to an application of Kafka. Then no permission is enough to create it.
+    /// The prefix of its virtual host does not count, and the operator's definitions may use any name.
+    /// </summary>
+    public bool IsReservedForKafka(string topic, string virtualHost)
+    {
+        var hostLength = ResourceNames.PrefixOf(virtualHost).Length;
+        return !_access.IsUnlimited
+            && caller.Principal != Installer.Principal
+            && (Acls?.Of(ResourceType.Topic) ?? []).Any(rule =>
+                rule is { Pattern: PatternType.Prefixed, Permission: PermissionType.Allow }
+                && rule.Name.Length > hostLength
+                && (rule.Covers(AclOperation.Read) || rule.Covers(AclOperation.Write))
+                && rule.CoversName(topic)
+            );
+    }
+
     /// <summary>For filters, so a denial is not audited.</summary>
     public bool Allows(AclOperation operation, Protection target) => _access.IsUnlimited || Decide(operation, target).IsAllowed;
 

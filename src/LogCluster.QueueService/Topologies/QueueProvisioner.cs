@@ -24,6 +24,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private const string FlushKey = "flush.policy";
     private const int PlacementRetryMs = 500;
 
+    /// <summary>For the topics that this node asks for in its own name, so the controller cannot count them.</summary>
+    private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.MonotonicMs));
+
     public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
 
     public async Task<ChangeResult?> TryCreateAsync(AmqpQueue queue)
@@ -162,12 +165,21 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var sender = CreatorOf(queue);
         var access = node.Authorizer.AccessOf(sender);
         var permission = queue.IsDelayQueue ? AmqpAclNames.Of(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
-        return
-            (queue.AclName == queue.Record.Topic && !AmqpAccess.OfOwner(node.Authorizer, sender).Permits(AclOperation.Create, permission))
+        return (
+                queue.AclName == queue.Record.Topic && !AmqpAccess.OfOwner(node.Authorizer, sender).Permits(AclOperation.Create, permission)
+            )
             || access.Allows(AclOperation.Create, Resource.Cluster)
             || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))
-            ? node.Topics.CreateAsync(sender, request)
-            : node.Controller.CreateTopicsAsync(request);
+                ? node.Topics.CreateAsync(sender, request)
+            : TrySpend(sender.Caller) ? node.Controller.CreateTopicsAsync(request)
+            : Task.FromResult(new CreateTopicsResponse { Topics = [new() { ErrorCode = ErrorCode.ThrottlingQuotaExceeded }] });
+    }
+
+    private bool TrySpend(Caller creator)
+    {
+        lock (_mutations)
+            return creator.Principal == AmqpAccess.Installer.Principal
+                || _mutations.TrySpend(new(creator.Principal.Name, AmqpContext.ClientId), partitions: 1);
     }
 
     /// <summary>

@@ -321,6 +321,29 @@ public sealed class PermissionTests : IDisposable
         Assert.Equal("batch", Assert.Single(tokens).PrincipalName);
     }
 
+    [Fact]
+    public void A_permission_creates_no_topic_in_the_prefix_of_an_application_of_Kafka()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", All);
+        foreach (var prefix in new[] { "bank.", "bank.pay." })
+            _node.Grant(Allow(AclOperation.All, Resource.Topic(prefix), "billing") with { Pattern = PatternType.Prefixed });
+        Expect(401, "shop", "PUT queues/bank/pay.retry", """{"durable":true}""");
+        Expect(401, "shop", "PUT exchanges/bank/pay.later", """{"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}""");
+        Expect(201, "shop", "PUT queues/bank/mails", """{"durable":true}""");
+        Expect(201, "admin", "PUT queues/bank/pay.retry", """{"durable":true}""");
+    }
+
+    [Fact]
+    public void The_topics_that_a_permission_creates_count_in_the_quota_of_their_user()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", All);
+        _node.Call(QuotaOfUser("shop", "controller_mutation_rate", 1), version: 1);
+        var startMs = _node.NowMs;
+        for (var i = 0; i < 25; i++)
+            Expect(201, "shop", $"PUT queues/bank/q{i}", """{"durable":true}""");
+        Assert.InRange(_node.NowMs - startMs, 12_000, 30_000);
+    }
+
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
 
     private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
