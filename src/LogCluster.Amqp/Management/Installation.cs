@@ -56,9 +56,8 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             }
 
             origin = User?.Origin;
-            // A default user that somebody has deleted must not come back.
-            if (User is not null && !call.Users.Exists(User.Name) && !(User.IsImplied ? HasUsers(call) : hadUsers))
-                await AddAsync(call, User);
+            if (User is not null)
+                await InstallAsync(call, User, hadUsers);
             // A file may name guest on purpose. Otherwise it stems from a start without this user, who was meant to replace it.
             if (User is not (null or { Name: Handshake.Guest, Password: Handshake.Guest }) && Definitions is [] && AdmitsGuest(call))
                 throw AmqpException.Precondition(
@@ -102,25 +101,42 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }
 
+    /// <summary>A default user that somebody has deleted must not come back. Its ACLs outlast it, so the cluster keeps an owner.</summary>
+    private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)
+    {
+        var lacksOwner = user.OwnsCluster && !call.Node.Image.Acls.ById.Values.Any(acl => acl.Type == ResourceType.Cluster);
+        if (!call.Users.Exists(user.Name) && (user.IsImplied ? !HasUsers(call) : lacksOwner || !hadUsers))
+            await AddAsync(call, user);
+        else if (lacksOwner && MayOwnCluster(call, user))
+            await GrantClusterAsync(call, user.Name);
+        else if (lacksOwner)
+            Warn(
+                call,
+                "no user has rights for Kafka's protocol, which logctl and the console need; name a new one in RABBITMQ_DEFAULT_USER"
+            );
+    }
+
+    /// <summary>Its password must be the operator's. Rights on all topics would lift each limit that the definitions give it.</summary>
+    private static bool MayOwnCluster(ApiCall call, DefaultUser user) =>
+        (call.Users.HasInstalledPassword(user.Name) || RabbitHashes.Fits(call.Users.HashOf(user.Name) ?? [], user.Password))
+        && call.Users.TagsOf(user.Name).Contains(AmqpAccess.Administrator, StringComparer.Ordinal)
+        && !new PermissionCalls(call).HasNarrow(user.Name);
+
     /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
     private static async Task AddAsync(ApiCall call, DefaultUser user)
     {
         await new UserCalls(call).SetTagsAsync(user.Name, [AmqpAccess.Administrator], dropsPermissions: false);
         await new PermissionCalls(call).GrantAllAsync(user.VirtualHost, user.Name);
-        var all = UserDirectory.Allow(user.Name, AclOperation.All, Acl.Wildcard);
         if (user.OwnsCluster)
-            await call.Users.ReplaceAsync(
-                [],
-                [
-                    .. OfKafka.Select(type => all with { Type = type }),
-                    all with
-                    {
-                        Type = ResourceType.Cluster,
-                        Name = Resource.Cluster.Name,
-                    },
-                ]
-            );
+            await GrantClusterAsync(call, user.Name);
         await call.Users.InstallPasswordAsync(user.Name, RabbitHashes.Of(user.Password), user.Password);
+    }
+
+    private static Task GrantClusterAsync(ApiCall call, string user)
+    {
+        var all = UserDirectory.Allow(user, AclOperation.All, Acl.Wildcard);
+        var ofCluster = all with { Type = ResourceType.Cluster, Name = Resource.Cluster.Name };
+        return call.Users.ReplaceAsync([], [.. OfKafka.Select(type => all with { Type = type }), ofCluster]);
     }
 }
 

@@ -71,6 +71,10 @@ internal sealed class PermissionCalls(ApiCall call)
     /// <summary>The caller checks the rights.</summary>
     public Task GrantAllAsync(string host, string user) => Users.ReplaceAsync(AclsOf(user, host), Plan(host, user, _ => ".*"));
 
+    /// <summary>Whether some permission of the user leaves out a name.</summary>
+    public bool HasNarrow(string user) =>
+        call.Scope(host: null).Any(host => AclsOf(user, host) is [_, ..] acls && Plan(host, user, _ => ".*").Except(acls).Any());
+
     public async Task<ManagementResponse> DeleteAsync(string host, string user)
     {
         Users.RequireChange(user);

@@ -27,8 +27,9 @@ public sealed class RabbitUserTests : IDisposable
     private static readonly string[] App = ["RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=secret"];
 
     private readonly string _file = Path.GetTempFileName();
+    private readonly string _config = Path.GetTempFileName();
 
-    public void Dispose() => File.Delete(_file);
+    public void Dispose() => Array.ForEach([_file, _config], File.Delete);
 
     [Fact]
     public async Task Only_the_default_user_and_those_of_the_definitions_get_in()
@@ -169,6 +170,23 @@ public sealed class RabbitUserTests : IDisposable
         using var boss = new ApiClient(node.ApiPorts[0], "boss:third");
         Assert.Equal("added; orders", await boss.ReadAsync("queues/shop", "name"));
         Assert.Contains(node.Nodes[0].Lines, line => line.Contains("inequivalent arg", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData("boss", "first")]
+    [InlineData("owner", "secret")]
+    public async Task A_default_user_has_the_rights_of_Kafka_also_beside_earlier_definitions(string user, string password)
+    {
+        await File.WriteAllTextAsync(_file, Definitions);
+        await File.WriteAllTextAsync(_config, $"load_definitions = {_file}");
+        await using var node = await AmqpNodes.StartWithVariablesAsync($"RABBITMQ_CONFIG_FILE={_config}");
+        await Wait.UntilAsync(() => node.Nodes[0].Lines.Any(line => line.Contains("no user has rights", StringComparison.Ordinal)));
+        await File.AppendAllTextAsync(_config, $"\ndefault_user = {user}\ndefault_pass = {password}");
+        await node.Nodes[0].RestartAsync(killed: false);
+        // Only a right on all topics keeps a permission from limiting a user.
+        using var api = new ApiClient(node.ApiPorts[0], $"{user}:{password}");
+        var refusal = await api.ExpectAsync(400, $"PUT permissions/shop/{user}", """{"configure":"","write":"","read":""}""");
+        Assert.Contains("an ACL for all topics", $"{refusal!["reason"]}", StringComparison.Ordinal);
     }
 
     private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
