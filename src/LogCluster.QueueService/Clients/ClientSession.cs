@@ -149,6 +149,18 @@ internal class ClientSession
     public AmqpQueue? FindQueue(string name, AclOperation operation) =>
         Guard(Topology.FindQueue(VirtualHost, name), "queue", name, operation);
 
+    /// <summary>
+    /// Guards a passive declaration. As in RabbitMQ, any permission in the virtual host is enough for that. It lifts no denial, and shows
+    /// no queue over a topic.
+    /// </summary>
+    public T? GuardPassive<T>(T? found, string kind, string name)
+        where T : Destination =>
+        !Rights.IsUnlimited
+        && _hostRights.HasPermissionIn(VirtualHost)
+        && Rights.AllowsWithPermission(AclOperation.Describe, found?.Protection ?? ProtectionOf(name))
+            ? found
+            : Guard(found, kind, name, AclOperation.Describe);
+
     /// <summary>Finds a queue to which the client may publish through the default exchange.</summary>
     public AmqpQueue? FindDirectTarget(string name)
     {

@@ -47,7 +47,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
         var name = NameOf(request.Name);
         if (request.Passive)
         {
-            _ = session.FindExchange(name, AclOperation.Describe) ?? throw session.NotFound(Kind, name);
+            _ = session.GuardPassive(session.Topology.FindExchange(session.VirtualHost, name), Kind, name)
+                ?? throw session.NotFound(Kind, name);
             return;
         }
 

@@ -89,7 +89,9 @@ internal sealed class QueueOperations(ClientSession session)
     /// <summary>Null while the queue has no leader, or is on its way out.</summary>
     private async Task<QueueCounts?> TryDeclareAsync(string name, QueueRequest request)
     {
-        var known = session.FindQueue(name, AclOperation.Describe);
+        var known = request.Passive
+            ? session.GuardPassive(session.Topology.FindQueue(session.VirtualHost, name), Kind, name)
+            : session.FindQueue(name, AclOperation.Describe);
         var isMissing = known is null;
         request = WithDefaultType(request, known);
         if (request.Passive && isMissing)

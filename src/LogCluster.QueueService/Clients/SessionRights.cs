@@ -33,6 +33,10 @@ internal sealed class SessionRights(AmqpContext node, Caller caller)
     /// <inheritdoc cref="Allows(AclOperation, Resource)"/>
     public bool Allows(AclOperation operation, Protection target) => _access.Allows(operation, target);
 
+    /// <summary>The same if the client had every permission.</summary>
+    public bool AllowsWithPermission(AclOperation operation, Protection target) =>
+        (_access with { HasEveryPermission = true }).Allows(operation, target);
+
     /// <summary>
     /// Audits a denial, and says which right is missing. As for topics, the cluster may have the rights to create and delete.
     /// </summary>

@@ -344,6 +344,25 @@ public sealed class PermissionTests : IDisposable
         Assert.InRange(_node.NowMs - startMs, 12_000, 30_000);
     }
 
+    [Fact]
+    public void Any_permission_allows_a_passive_declaration_but_lifts_no_denial()
+    {
+        _node.Create("bank.ledger");
+        Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":""}""");
+        Expect(201, "admin", "PUT queues/bank/jobs", """{"durable":true}""");
+        Expect(201, "admin", "PUT queues/bank/over", """{"durable":true,"arguments":{"x-topic":"bank.ledger"}}""");
+        _node.Grant(Deny(AclOperation.Describe, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
+        _node.Broker.Run(async () =>
+        {
+            var shop = await OpenAsync("bank");
+            Assert.Equal(0, await shop.CountAsync("jobs"));
+            await shop.CallAsync("exchange.declare", "amq.topic", "topic", true);
+            Assert.Equal(403, await shop.DeclareAsync("jobs").RefusalAsync());
+            foreach (var (queue, code) in new[] { ("missing", 404), ("over", 403), ("shut", 403) })
+                Assert.Equal(code, await (await OpenAsync("bank")).CountAsync(queue).RefusalAsync());
+        });
+    }
+
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
 
     private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
