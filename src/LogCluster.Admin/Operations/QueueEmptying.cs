@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
@@ -14,6 +13,12 @@ namespace LogCluster.Admin.Operations;
 /// <param name="target">Null for a purge.</param>
 public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo? target)
 {
+    /// <summary>A move ends the messages that it has copied after so many, so a failure doubles no more.</summary>
+    private const int StepMessagesMax = 1_000;
+
+    /// <summary>A step must also end within the moment that Ctrl-C leaves it.</summary>
+    private const int StepBytesMax = 4 << 20;
+
     private bool IsAmqpPurge => target is null && queue.IsDeclared;
 
     public async Task<EmptyingPlan> PlanAsync()
@@ -39,7 +44,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
             throw new AdminException($"The queue {queue.Name} reads the topic {topic} itself, so it would get the messages again.");
         var messages = await FindExactAsync();
         if (target.Limit != default)
-            _ = await ReadFittingAsync(messages, target, CancellationToken.None).LongCountAsync();
+            _ = await ReadFittingAsync(messages, target).LongCountAsync();
         if (unacknowledged > 0)
             warnings.Add(new PlanWarning.UnacknowledgedMoved(unacknowledged));
         if (!target.IsDeclared)
@@ -47,7 +52,10 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         return new(ready + unacknowledged, pauses, warnings) { TopicIds = ids };
     }
 
-    /// <summary>Returns the number of messages. A move copies them first, so a failure may double some, but loses none.</summary>
+    /// <summary>
+    /// Returns the number of messages. A move copies and then ends them in steps, so a failure loses none and may double one step. A
+    /// cancellation completes the step.
+    /// </summary>
     public async Task<long> ApplyAsync(EmptyingPlan plan, CancellationToken cancellation)
     {
         if (IsAmqpPurge)
@@ -61,11 +69,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         {
             await (plan.Pauses ? admin.Holds.HoldAsync(group) : admin.Holds.RequireChangeableAsync(group));
             var messages = await (target is null ? OpenMessages.FindAsync(admin, queue) : FindExactAsync());
-            var count = target is null ? plan.Count : await CopyAsync(messages, target, cancellation);
-            // Records are read, written and ended by the names of their topics, which a new queue of the same name gets too.
-            if (plan.TopicIds.Except(await TopicIdsAsync()).Select(topic => topic.Name).FirstOrDefault() is { } deleted)
-                throw new AdminException($"The topic {deleted} was deleted meanwhile, so no message of {queue.Name} was ended.");
-            await admin.Commits.EndBelowAsync(group, messages.Ends);
+            var count = target is null ? plan.Count : await MoveAsync(plan, messages, target, cancellation);
+            await EndAsync(plan, messages.Ends);
             return count;
         }
         finally
@@ -73,6 +78,14 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
             if (plan.Pauses)
                 await admin.Holds.ReleaseAsync(group);
         }
+    }
+
+    private async Task EndAsync(EmptyingPlan plan, Dictionary<TopicPartition, long> ends)
+    {
+        // Records are read, written and ended by the names of their topics, which a new queue of the same name gets too.
+        if (plan.TopicIds.Except(await TopicIdsAsync()).Select(topic => topic.Name).FirstOrDefault() is { } deleted)
+            throw new AdminException($"The topic {deleted} was deleted meanwhile, so no further message of {queue.Name} was ended.");
+        await admin.Commits.EndBelowAsync(queue.RequireGroup(), ends);
     }
 
     private Task<OpenMessages> FindExactAsync() => OpenMessages.FindExactAsync(admin, queue, "A move");
@@ -85,20 +98,16 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         ];
 
     /// <summary>Throws at the first message for which the queue has no room. It would drop others for that, or pass its limit.</summary>
-    private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(
-        OpenMessages messages,
-        QueueInfo into,
-        [EnumeratorCancellation] CancellationToken cancellation
-    )
+    private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(OpenMessages messages, QueueInfo into)
     {
         var (count, bytes) = (into.Figures.Ready ?? 0, 0L);
         if (into.Limit.Bytes is not null)
         {
-            await foreach (var record in (await OpenMessages.FindAsync(admin, into)).ReadAsync(cancellation))
+            await foreach (var record in (await OpenMessages.FindAsync(admin, into)).ReadAsync(CancellationToken.None))
                 bytes += record.Value?.Length ?? 0;
         }
 
-        await foreach (var record in messages.ReadAsync(cancellation))
+        await foreach (var record in messages.ReadAsync(CancellationToken.None))
         {
             (count, bytes) = (count + 1, bytes + (record.Value?.Length ?? 0));
             if (count > into.Limit.Count || bytes > into.Limit.Bytes)
@@ -109,15 +118,16 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         }
     }
 
-    private async Task<long> CopyAsync(OpenMessages messages, QueueInfo into, CancellationToken cancellation)
+    private async Task<long> MoveAsync(EmptyingPlan plan, OpenMessages messages, QueueInfo into, CancellationToken cancellation)
     {
-        var count = 0L;
+        var (count, stepBytes) = (0L, 0L);
+        Dictionary<TopicPartition, long> ends = [];
         using var producer = await RecordProducer.CreateAsync(
             admin.Cluster,
             await admin.Cluster.RequireTopicAsync(into.RequireTopic()),
             new() { Codec = CompressionCodec.Gzip }
         );
-        await foreach (var record in ReadFittingAsync(messages, into, cancellation))
+        await foreach (var record in ReadFittingAsync(messages, into))
         {
             await producer.AppendAsync(
                 partition: null,
@@ -126,7 +136,14 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
                 record.Value,
                 [.. record.Headers.Select(header => RecordHeader.Of(header.Key, header.Value))]
             );
-            count++;
+            (count, stepBytes) = (count + 1, stepBytes + record.SizeBytes);
+            ends[record.Partition] = record.Offset + 1;
+            if (count % StepMessagesMax != 0 && stepBytes < StepBytesMax && !cancellation.IsCancellationRequested)
+                continue;
+            await producer.FlushAsync();
+            await EndAsync(plan, ends);
+            stepBytes = 0;
+            cancellation.ThrowIfCancellationRequested();
         }
 
         await producer.FlushAsync();

@@ -53,16 +53,7 @@ public sealed class QueueRepairTests
         foreach (var target in (string[])["short", "small"])
             (await logctl.RunAsync($"queues move from {target} --execute")).Failed(1, "do not fit");
 
-        var address = new Uri($"kafka://{node.Brokers.Bootstrap}");
-        using var admin = new AdminClient(
-            new ClusterAccess(
-                new CountingNetwork(),
-                TimeProvider.System,
-                "test",
-                [new PeerAddress(address.Host, address.Port)],
-                Wait.Patience
-            )
-        );
+        using var admin = Connect(node);
         var survey = new QueueSurvey(admin, CancellationToken.None);
         foreach (var replaced in (string[])["to", "from"])
         {
@@ -95,6 +86,37 @@ public sealed class QueueRepairTests
         await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=pay-queue", "forged");
         (await logctl.RunAsync("queues redrive parked --execute")).Failed(1, "may have forged");
     }
+
+    [Fact]
+    public async Task An_interrupted_move_has_ended_what_it_has_copied_and_goes_on_from_there()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        foreach (var queue in (string[])["from", "to"])
+            await logctl.LinesAsync($"queues create {queue}");
+        string[] values = [.. Enumerable.Range(0, 2_500).Select(number => $"{number}")];
+        await logctl.LinesAsync("produce from-queue", string.Join('\n', values));
+        await logctl.LinesAsync("queues skip from --offset 1500 --execute");
+
+        using var admin = Connect(node);
+        var survey = new QueueSurvey(admin, CancellationToken.None);
+        var move = new QueueEmptying(admin, await survey.RequireAsync("from"), await survey.RequireAsync("to"));
+        var plan = await move.PlanAsync();
+        await Assert.ThrowsAsync<OperationCanceledException>(() => move.ApplyAsync(plan, new(canceled: true)));
+        Assert.Equal(2_498, await move.ApplyAsync(plan, CancellationToken.None));
+        Assert.Equal(values.Where(value => value != "1500"), await logctl.ColumnsAsync("queues peek to --count 5000", "value"));
+    }
+
+    private static AdminClient Connect(AmqpNodes node) =>
+        new(
+            new ClusterAccess(
+                new CountingNetwork(),
+                TimeProvider.System,
+                "test",
+                [new PeerAddress(node.Nodes[0].Host, node.Nodes[0].Port)],
+                Wait.Patience
+            )
+        );
 
     private static Task<AmqpNodes> StartAsync() =>
         AmqpNodes.StartAsync(
