@@ -54,6 +54,9 @@ public static class WarningText
                 + (w.ExpiringCount is { } count ? $" Older than that now: {Plural.Of(count, "record")}." : ""),
             PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",
             PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} gets these records, unless you name another target.",
+            PlanWarning.OriginsFromHeaders w =>
+                $"The redrive writes to {string.Join(", ", w.Origins)} with your rights, because headers say so. "
+                    + $"Any writer of {w.DeadLetterTopic} can forge those. To allow only one origin, name it.",
             PlanWarning.ProducerFenced(var open) =>
                 $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
                     + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",

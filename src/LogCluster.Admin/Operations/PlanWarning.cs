@@ -62,6 +62,9 @@ public abstract record PlanWarning
 
     public sealed record RecordsRepeated(string Topic) : PlanWarning;
 
+    /// <summary>With an authorizer: the writers of a dead-letter topic may have no right on the origins that its records name.</summary>
+    public sealed record OriginsFromHeaders(string DeadLetterTopic, IReadOnlyList<string> Origins) : PlanWarning;
+
     public sealed record ProducerFenced(TransactionInfo Transaction) : PlanWarning;
 
     /// <summary>The operation holds a queue for a moment.</summary>

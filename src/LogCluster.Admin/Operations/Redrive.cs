@@ -58,7 +58,10 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
         await RequireTrustAsync(origins);
         var metadata = await admin.Cluster.DescribeAsync(origins);
-        return new(open, [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))]);
+        List<PlanWarning> warnings = [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))];
+        if (_trusted is { RestsOnHeaders: true })
+            warnings.Add(new PlanWarning.OriginsFromHeaders(query.Topic, origins));
+        return new(open, warnings);
     }
 
     /// <summary>
@@ -78,7 +81,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             foreach (var run in ledger.Interrupted)
                 await FindArrivedAsync(run, cancellation);
             foreach (var partition in (await query.OpenAsync(admin)).Positions.Keys)
-                await SendAllAsync(partition, ledger, onSent, cancellation);
+                await SendAllAsync(plan, partition, ledger, onSent, cancellation);
         }
         finally
         {
@@ -103,6 +106,15 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         }
     }
 
+    /// <summary>A letter that has arrived since the plan must not lead to an origin of which that has not warned.</summary>
+    private void RequirePlanned(RedrivePlan plan, List<DeadLetter> letters)
+    {
+        if (plan.Warnings.OfType<PlanWarning.OriginsFromHeaders>().FirstOrDefault() is not { Origins: var origins })
+            return;
+        if (letters.Select(TargetOf).Except(origins, StringComparer.Ordinal).FirstOrDefault() is { } other)
+            throw new AdminException($"{Sent} Meanwhile records of {query.Topic} name {Excerpt.Of(other)} as their origin. Look again.");
+    }
+
     private async Task KeepAliveAsync(CancellationToken stop)
     {
         using var timer = new PeriodicTimer(GroupMembership.HeartbeatInterval, admin.Cluster.Time);
@@ -119,7 +131,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             _arrived.Add(record);
     }
 
-    private async Task SendAllAsync(TopicPartition partition, RedriveLedger ledger, Action<long> onSent, CancellationToken cancellation)
+    private async Task SendAllAsync(RedrivePlan plan, TopicPartition partition, RedriveLedger ledger, Action<long> onSent, CancellationToken cancellation)
     {
         var fetcher = await (query with { Partition = partition.Partition }).OpenAsync(admin);
         var logStart = (await admin.Offsets.FindAsync([partition], OffsetClient.Earliest))[partition].Offset;
@@ -140,6 +152,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var letters = await new DeadLetterClient(admin).RestoreAsync(chunk, cancellation);
             letters.RemoveAll(_arrived.Contains);
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
+            RequirePlanned(plan, letters);
             // A pointer makes the redrive read its origin, whatever the target is.
             await RequireTrustAsync(letters.Where(letter => target is null || letter.IsRestored).Select(letter => letter.Topic));
             var reach = chunk[^1].Record.Offset + 1;

@@ -16,6 +16,9 @@ namespace LogCluster.Admin.Operations;
 /// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any right on that of a topic.</param>
 internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed, bool trustsName)
 {
+    /// <summary>Headers choose among the trusted origins, and their writers may have no right on those.</summary>
+    public bool RestsOnHeaders => confirmed is not null;
+
     public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
     {
         if (query.Filter.Topic is not null || !await admin.Acls.AreEnforcedAsync())

@@ -79,12 +79,31 @@ public sealed class QueueRepairTests
         await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=mails-queue", "a\nb\nc");
         await logctl.LinesAsync("queues skip parked --offset 1 --execute");
         Assert.Equal(["2"], await logctl.ColumnsAsync("deadletters redrive parked", "records"));
+        Assert.Contains("writes to mails-queue with your rights", (await logctl.RunAsync("queues redrive parked")).Succeeded().Errors);
         await logctl.LinesAsync("queues redrive parked --execute");
         Assert.Equal(["a", "c"], await logctl.ColumnsAsync("queues peek mails", "value"));
         await logctl.UntilAsync("0", "queues describe parked", "ready");
 
         await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=pay-queue", "forged");
         (await logctl.RunAsync("queues redrive parked --execute")).Failed(1, "may have forged");
+    }
+
+    [Fact]
+    public async Task A_redrive_warns_of_an_origin_that_a_name_confirms_and_writes_to_no_other_than_it_has_shown()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        foreach (var topic in (string[])["bank.dlq", "bank"])
+            await logctl.LinesAsync($"topics create {topic}");
+        await logctl.LinesAsync("produce bank.dlq --header __dlq.errors.topic=bank", "forged");
+
+        using var admin = Connect(node);
+        using var redrive = new Redrive(admin, new("bank.dlq", new()), target: null);
+        var plan = await redrive.PlanAsync(CancellationToken.None);
+        Assert.Equal(["bank"], plan.Warnings.OfType<PlanWarning.OriginsFromHeaders>().Single().Origins);
+        await logctl.LinesAsync("produce bank.dlq --header __dlq.errors.topic=other", "forged");
+        var refusal = await Assert.ThrowsAsync<AdminException>(() => redrive.ApplyAsync(plan, _ => { }, CancellationToken.None));
+        Assert.Contains("Meanwhile records of bank.dlq name other", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -102,6 +102,7 @@ internal static class ExecuteOption
                     is PlanWarning.GroupCreated
                         or PlanWarning.ChangeUndone
                         or PlanWarning.FinishedRecordsForgotten
+                        or PlanWarning.OriginsFromHeaders
                         or PlanWarning.TopicOfQueue
             )
         );
