@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Logs;
 
 namespace LogCluster.Admin.DeadLetters;
@@ -42,6 +44,21 @@ public sealed record DeadLetter(
             record = record with { Key = null, Headers = [.. record.Headers.Where(header => header.Key != QueueHeaders.DeadKeyless)] };
         return DeadLetterFormat.ReadAny(record) ?? new(record, null, null, null, null, null, null, null, null);
     }
+
+    /// <summary>A letter that has died in RabbitMQ names its origin only in x-death, by the name of a queue.</summary>
+    /// <param name="topics">Those of the queues that may be its origin, by name.</param>
+    internal DeadLetter WithHistory(Dictionary<string, string> topics) =>
+        Topic is null
+        && topics.Count > 0
+        && MessageHead.Find(Record.Headers)?["headers"]?["x-death"] is JsonArray and [JsonObject latest, ..]
+        && topics.TryGetValue($"{latest["queue"]}", out var origin)
+            ? this with
+            {
+                Writer = "RabbitMQ",
+                Topic = origin,
+                Reason = $"{latest["reason"]}",
+            }
+            : this;
 }
 
 /// <summary>Selects dead letters. Null matches all.</summary>

@@ -46,7 +46,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     {
         var fetcher = await query.OpenAsync(admin);
         var ledger = await RedriveLedger.ReadForDisplayAsync(admin, query.Topic);
-        await foreach (var letter in fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(await query.SelectorAsync(admin)))
+        await foreach (var letter in await query.SelectAsync(admin, fetcher.ReadAsync(cancellation)))
             yield return (letter, ledger.Covers(letter));
     }
 
@@ -154,13 +154,16 @@ public sealed record DeadLetterQuery(
 
     private bool IsFromStart => From is null or OffsetPosition.Earliest;
 
-    /// <summary>Selects the letters that match the filter, and that their queue has not finished.</summary>
-    internal async Task<Func<DeadLetter, bool>> SelectorAsync(AdminClient admin)
+    /// <summary>The letters among the records that match the filter, and that their queue has not finished.</summary>
+    internal async Task<IAsyncEnumerable<DeadLetter>> SelectAsync(AdminClient admin, IAsyncEnumerable<ConsumedRecord> records)
     {
-        if ((Queue ?? (IsFromStart && await IsOfQueueAsync(admin) ? Topic : null)) is not { } group)
-            return Filter.Matches;
+        var isOfQueue = await IsOfQueueAsync(admin);
+        var origins = isOfQueue ? await FindOriginsAsync(new(admin.Cluster)) : [];
+        var letters = records.Select(record => DeadLetter.Of(record).WithHistory(origins)).Where(Filter.Matches);
+        if ((Queue ?? (IsFromStart && isOfQueue ? Topic : null)) is not { } group)
+            return letters;
         var open = await OpenMessages.FindAsync(admin, group);
-        return letter => Filter.Matches(letter) && open.Includes(letter.Record);
+        return letters.Where(letter => open.Includes(letter.Record));
     }
 
     internal async Task<RecordFetcher> OpenAsync(AdminClient admin) =>
@@ -175,6 +178,16 @@ public sealed record DeadLetterQuery(
         await IsOfQueueAsync(admin) && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
             ? new OffsetPosition.At(start.Offset)
             : null;
+
+    /// <summary>The topics of the queues that lead here, by the names of those. They are all in one virtual host.</summary>
+    private async Task<Dictionary<string, string>> FindOriginsAsync(ManagementClient amqp)
+    {
+        var topics = (await amqp.DeadLetterOriginsAsync(Topic)).ToHashSet(StringComparer.Ordinal);
+        return (await amqp.StorageAsync())
+            .Where(queue => topics.Contains(queue.Group))
+            .DistinctBy(queue => queue.Name, StringComparer.Ordinal)
+            .ToDictionary(queue => queue.Name, queue => queue.Topic, StringComparer.Ordinal);
+    }
 
     private async Task<bool> IsOfQueueAsync(AdminClient admin) =>
         (await new ManagementClient(admin.Cluster).DeadLetterTopicsAsync()).Exists(queue => queue.Topic == Topic);

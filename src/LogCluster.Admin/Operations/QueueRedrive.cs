@@ -30,7 +30,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         {
             throw new AdminException(
                 $"Not all messages of {queue.Name} are dead letters that name their origin. "
-                    + "Redrive the queue that holds the dead letters, select one origin, or move the messages."
+                    + "Redrive the queue that holds the dead letters, select one origin, or use logctl queues move."
             );
         }
     }

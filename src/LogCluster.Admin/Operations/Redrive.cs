@@ -112,7 +112,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         if (plan.Warnings.OfType<PlanWarning.OriginsFromHeaders>().FirstOrDefault() is not { Origins: var origins })
             return;
         if (letters.Select(TargetOf).Except(origins, StringComparer.Ordinal).FirstOrDefault() is { } other)
-            throw new AdminException($"{Sent} Meanwhile records of {query.Topic} name {Excerpt.Of(other)} as their origin. Look again.");
+            throw new AdminException($"{Sent} Meanwhile records of {query.Topic} name {Excerpt.Of(other)} as their origin. Run it again.");
     }
 
     private async Task KeepAliveAsync(CancellationToken stop)
@@ -131,14 +131,19 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             _arrived.Add(record);
     }
 
-    private async Task SendAllAsync(RedrivePlan plan, TopicPartition partition, RedriveLedger ledger, Action<long> onSent, CancellationToken cancellation)
+    private async Task SendAllAsync(
+        RedrivePlan plan,
+        TopicPartition partition,
+        RedriveLedger ledger,
+        Action<long> onSent,
+        CancellationToken cancellation
+    )
     {
         var fetcher = await (query with { Partition = partition.Partition }).OpenAsync(admin);
         var logStart = (await admin.Offsets.FindAsync([partition], OffsetClient.Earliest))[partition].Offset;
         ledger.ForgetBelow(partition, logStart);
         var from = fetcher.Positions[partition];
-        var isSelected = await query.SelectorAsync(admin);
-        var open = fetcher.ReadAsync(cancellation).Select(DeadLetter.Of).Where(letter => isSelected(letter) && !ledger.Covers(letter));
+        var open = (await query.SelectAsync(admin, fetcher.ReadAsync(cancellation))).Where(letter => !ledger.Covers(letter));
         var refused = new List<long>();
         await foreach (var chunk in open.Chunk(ChunkSize))
         {

@@ -128,6 +128,42 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         await Migrate(from, to).RunAsync();
     }
 
+    [Fact]
+    public async Task Moved_dead_letters_go_back_to_the_queue_in_which_they_died()
+    {
+        await using var node = await AmqpNodes.StartAsync(1);
+        await using var client = await AmqpClient.ConnectAsync(node.UriOf(1));
+        await client.DeclareAsync("parked");
+        await client.DeclareAsync("mails", new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = "parked" });
+        await PublishDeadAsync("mails");
+        var redrive = new Tool(Executables.Logctl, "-b", node.Brokers.Bootstrap, "queues", "redrive", "parked", "--execute");
+        Assert.Contains("rejected", await redrive.OutputAsync());
+        await Wait.UntilAsync(async () => await client.GetAsync("mails") == "letter");
+
+        await client.DeclareAsync("unrelated");
+        await PublishDeadAsync("unrelated");
+        Assert.Contains("logctl queues move", (await redrive.TryAsync()).Errors);
+
+        async Task PublishDeadAsync(string origin)
+        {
+            List<object> history =
+            [
+                new Dictionary<string, object?>
+                {
+                    ["queue"] = origin,
+                    ["reason"] = "rejected",
+                    ["count"] = 1L,
+                },
+            ];
+            var properties = new BasicProperties
+            {
+                Persistent = true,
+                Headers = new Dictionary<string, object?> { ["x-death"] = history },
+            };
+            await client.Channel.BasicPublishAsync("", "parked", mandatory: false, properties, "letter"u8.ToArray());
+        }
+    }
+
     [RabbitFact]
     [Trait("Category", "Long")]
     public async Task A_RabbitMQ_with_100000_messages_moves_while_its_applications_run_and_moves_back()
