@@ -86,6 +86,8 @@ internal sealed class MigrationPlan
         plan.LeaveRefused(
             Items(await target.CallAsync(HttpMethod.Post, "definitions-check", plan.Definitions, isOptional: true, cancellation))
         );
+        if ($"{ofTarget[UserManagement] ?? "on"}" == "on")
+            await plan.CompareUsersAsync(export, target, hasAllHosts: hosts is [], cancellation);
         plan.Count(Items(await source.GetAsync("queues?columns=vhost,name,messages,consumers", cancellation)));
         foreach (var exchange in plan._sections["exchanges"].Where(exchange => $"{exchange["type"]}" == "x-delayed-message"))
             plan.Note(exchange, "exchanges", "its pending messages can move only when they are due");
@@ -112,7 +114,8 @@ internal sealed class MigrationPlan
         };
         if (Items(await target.CallAsync(HttpMethod.Post, "definitions-check", check, isOptional: true, cancellation)) is [var refusal, ..])
             throw new AdminException(
-                $"The target would refuse the messages: {refusal["reason"]}.\nGive the user all rights in that vhost."
+                $"The target would refuse the messages: {refusal["reason"]}.\n"
+                    + "Give the user all rights in that vhost. If the target lacks it, first run this with --definitions-only."
             );
 
         var hosts = queues.Select(queue => queue.Host).Distinct(StringComparer.Ordinal).ToList();
@@ -209,6 +212,54 @@ internal sealed class MigrationPlan
             : NameOf(user) == "guest" ? "the target may admit it from anywhere"
             : user["password_hash"] is null ? "the source has no hash of the password"
             : null;
+    }
+
+    /// <summary>
+    /// An import replaces passwords, and revokes nothing. Only the operator knows whether an earlier run has copied what the source lacks
+    /// now, or whether it is the target's own.
+    /// </summary>
+    private async Task CompareUsersAsync(JsonNode export, AmqpSide target, bool hasAllHosts, CancellationToken cancellation)
+    {
+        List<JsonNode> users,
+            permissions;
+        try
+        {
+            users = Items(await target.GetAsync("users", cancellation)).FindAll(IsOfClient);
+            permissions = Items(await target.GetAsync("permissions", cancellation)).FindAll(IsOfClient);
+        }
+        catch (AdminException)
+        {
+            // A tenant may move its queues without any right on users.
+            return;
+        }
+
+        var hashes = _sections["users"].ToDictionary(NameOf, HashOf, StringComparer.Ordinal);
+        foreach (var user in users.Where(user => hashes.GetValueOrDefault(NameOf(user), HashOf(user)) != HashOf(user)))
+            Note(user, "users", "the target has this user too, and the move replaces its password and tags with those of the source");
+
+        var names = Items(export["users"]).Select(NameOf).ToHashSet(StringComparer.Ordinal);
+        foreach (var user in users.Where(user => hasAllHosts && HashOf(user).Length > 0 && !names.Contains(NameOf(user))))
+            Note(user, "users", "only the target has this user, and it stays. If you have deleted it at the source, delete it there too");
+
+        var hosts = _sections["vhosts"].Select(HostOf).ToHashSet(StringComparer.Ordinal);
+        var replaced = _sections["permissions"].Select(permission => KeyOf(permission, "user")).ToHashSet();
+        var granted = Items(export["permissions"]).Select(RightsOf).ToHashSet();
+        foreach (var kept in permissions.Where(one => hosts.Contains(HostOf(one)) && !replaced.Contains(KeyOf(one, "user"))))
+        {
+            if (!granted.Contains(RightsOf(kept)))
+                Note(
+                    kept,
+                    "permissions",
+                    "only the target has these, and they stay. If you have revoked them at the source, do so there too"
+                );
+        }
+
+        bool IsOfClient(JsonNode entry) => NameOf(entry) != target.User && NameOf(entry) != "guest";
+
+        static string HashOf(JsonNode user) => $"{user["password_hash"]}";
+
+        static ((string, string), string, string, string) RightsOf(JsonNode permission) =>
+            (KeyOf(permission, "user"), $"{permission["configure"]}", $"{permission["write"]}", $"{permission["read"]}");
     }
 
     private void LeaveRefused(List<JsonNode> refusals)

@@ -84,9 +84,16 @@ public sealed class RabbitUserTests : IDisposable
         Assert.Contains("inequivalent arg 'durable'", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
         await api.ExpectAsync(204, "DELETE queues/shop/orders");
 
+        await api.ExpectAsync(201, "PUT users/clerk", new { password = "own" });
+        Assert.Contains("clerk (users): the target has this user too", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
         await Migrate("app:other", to.AmqpPorts[0], "--execute").RunAsync();
         await using var clerk = await ConnectAsync(to, "clerk:second");
         Assert.Equal("^orders$", await api.ReadAsync("permissions/shop/clerk", "read"));
+        Assert.DoesNotContain("clerk", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
+
+        using var source = new ApiClient(from.ApiPorts[0], "app:secret");
+        await source.ExpectAsync(204, "DELETE users/clerk");
+        Assert.Contains("clerk (permissions of shop): only the target", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
 
         Tool Migrate(string login, int port, params string[] options) =>
             new(
