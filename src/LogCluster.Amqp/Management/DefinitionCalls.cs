@@ -106,23 +106,33 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         return ManagementResponse.Done;
     }
 
+    /// <summary>Each change of ACLs costs time for all that exist, so it makes few. Of two entries for one thing the last counts.</summary>
     private async Task ImportUsersAsync()
     {
-        var (users, permissions) = (EntriesOf("users"), EntriesOf("permissions"));
-        foreach (var entry in users)
-            await TryAsync(() => ImportUserAsync(entry.Name("name"), entry));
-        foreach (var entry in permissions)
-            await TryAsync(() => new PermissionCalls(call).PutAsync(entry.Name("vhost"), entry.Name("user"), entry));
+        var users = EntriesOf("users")
+            .GroupBy(entry => entry.Name("name"), (name, same) => (name, same.Last()), StringComparer.Ordinal)
+            .ToList();
+        await TryAsync(() => PutUsersAsync(users));
+        List<AclChange> permissions = [];
+        foreach (var same in EntriesOf("permissions").GroupBy(entry => (Host: entry.Name("vhost"), User: entry.Name("user"))))
+            await TryAsync(() =>
+            {
+                permissions.Add(new PermissionCalls(call).PlanChange(same.Key.Host, same.Key.User, same.Last()));
+                return Task.CompletedTask;
+            });
+        await TryAsync(() => call.Users.ReplaceAsync(permissions));
         if (users.Count + permissions.Count > 0)
             await call.SpreadMetadataAsync();
     }
 
-    private async Task ImportUserAsync(string user, JsonInput entry)
+    private async Task PutUsersAsync(List<(string User, JsonInput Json)> users)
     {
         if (call.Request.Caller != AmqpAccess.Installer)
-            await new UserCalls(call).PutAsync(user, entry);
-        else if (!await new UserCalls(call).InstallAsync(user, entry))
-            Warn?.Invoke($"the user '{user}' keeps the password that somebody has set for it");
+            await new UserCalls(call).PutAllAsync(users);
+        else
+            (await new UserCalls(call).InstallAsync(users)).ForEach(user =>
+                Warn?.Invoke($"the user '{user}' keeps the password that somebody has set for it")
+            );
     }
 
     private List<JsonInput> EntriesOf(string section) =>

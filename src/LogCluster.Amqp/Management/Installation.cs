@@ -125,11 +125,11 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
     private static async Task AddAsync(ApiCall call, DefaultUser user)
     {
-        await new UserCalls(call).SetTagsAsync(user.Name, [AmqpAccess.Administrator], dropsPermissions: false);
+        await call.Users.ReplaceAsync([new UserCalls(call).PlanTags(user.Name, [AmqpAccess.Administrator], dropsPermissions: false)]);
         await new PermissionCalls(call).GrantAllAsync(user.VirtualHost, user.Name);
         if (user.OwnsCluster)
             await GrantClusterAsync(call, user.Name);
-        await call.Users.InstallPasswordAsync(user.Name, RabbitHashes.Of(user.Password), user.Password);
+        await call.Users.InstallPasswordsAsync([new(user.Name, RabbitHashes.Of(user.Password), user.Password)]);
     }
 
     private static Task GrantClusterAsync(ApiCall call, string user)

@@ -59,11 +59,15 @@ internal sealed class PermissionCalls(ApiCall call)
 
     public async Task<ManagementResponse> PutAsync(string host, string user, JsonInput json)
     {
-        var (wanted, present) = (Check(host, user, json), AclsOf(user, host));
-        if (!call.HasHost(host) || !Users.Exists(user))
-            throw NoSuchPair;
-        await Users.ReplaceAsync(present, wanted);
-        return ManagementResponse.Stored(isNew: present is []);
+        var change = PlanChange(host, user, json);
+        await Users.ReplaceAsync([change]);
+        return ManagementResponse.Stored(isNew: change.Present is []);
+    }
+
+    public AclChange PlanChange(string host, string user, JsonInput json)
+    {
+        var wanted = Check(host, user, json);
+        return call.HasHost(host) && Users.Exists(user) ? new(AclsOf(user, host), wanted) : throw NoSuchPair;
     }
 
     public static AmqpException NoSuchPair => AmqpException.Precondition("vhost_or_user_not_found");

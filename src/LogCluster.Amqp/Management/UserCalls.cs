@@ -77,40 +77,62 @@ internal sealed class UserCalls(ApiCall call)
 
     public async Task<ManagementResponse> PutAsync(string user, JsonInput json)
     {
-        var (hash, isNew) = (Check(user, json), !Users.Exists(user));
-        // A new user inherits no permission of a former one. The password comes last, so no login meets such remains.
-        await SetTagsAsync(user, json.Words("tags"), dropsPermissions: isNew);
-        if (hash is not null || isNew)
-            await Users.SetPasswordAsync(
-                user,
-                hash ?? RabbitHashes.OfNoPassword(),
-                json.Text("password", "") is { Length: > 0 } clear ? clear : null
-            );
+        var isNew = !Users.Exists(user);
+        await PutAllAsync([(user, json)]);
         return ManagementResponse.Stored(isNew);
     }
 
-    /// <summary>The same at a start, which undoes no change of a password. False if the user keeps another one for that reason.</summary>
-    public async Task<bool> InstallAsync(string user, JsonInput json)
+    /// <summary>Sets many users in few requests. Each may occur once.</summary>
+    public async Task PutAllAsync(List<(string User, JsonInput Json)> users) => await Users.SetPasswordsAsync(await PrepareAsync(users));
+
+    /// <summary>
+    /// The same at a start, which undoes no change of a password. Returns the users that keep another one for that reason.
+    /// </summary>
+    public async Task<List<string>> InstallAsync(List<(string User, JsonInput Json)> users)
     {
-        var (hash, present, isNew) = (Check(user, json), Users.HashOf(user) ?? [], !Users.Exists(user));
-        await SetTagsAsync(user, json.Words("tags"), dropsPermissions: isNew);
-        if (hash is null && !isNew)
-            return true;
-        var clear = json.Text("password", "") is { Length: > 0 } text ? text : null;
-        hash = RabbitHashes.Fits(present, clear ?? "") ? present : hash ?? RabbitHashes.OfNoPassword();
-        if (!isNew && !hash.AsSpan().SequenceEqual(present) && !Users.HasInstalledPassword(user))
-            return false;
-        await Users.InstallPasswordAsync(user, hash, clear);
-        if (clear is not null && !isNew)
-            await Users.CompletePasswordAsync(user, clear);
-        return true;
+        var isKept = (await PrepareAsync(users))
+            .Select(one =>
+                PresentHashOf(one) is var present && RabbitHashes.Fits(present, one.Clear ?? "") ? one with { Hash = present } : one
+            )
+            .ToLookup(one =>
+                Users.Exists(one.User) && !one.Hash.AsSpan().SequenceEqual(PresentHashOf(one)) && !Users.HasInstalledPassword(one.User)
+            );
+        // An earlier file may have had only the hash.
+        var incomplete = isKept[false].Where(one => one.Clear is not null && Users.Exists(one.User)).ToList();
+        await Users.InstallPasswordsAsync([.. isKept[false]]);
+        foreach (var (user, _, clear) in incomplete)
+            await Users.CompletePasswordAsync(user, clear!);
+        return [.. isKept[true].Select(one => one.User)];
+
+        byte[] PresentHashOf(NewPassword password) => Users.HashOf(password.User) ?? [];
     }
 
-    public Task SetTagsAsync(string user, List<string> tags, bool dropsPermissions) =>
-        Users.ReplaceAsync(
+    public AclChange PlanTags(string user, List<string> tags, bool dropsPermissions) =>
+        new(
             Users.GrantsOf(user).FindAll(acl => dropsPermissions || UserDirectory.IsTag(acl)),
             tags.ConvertAll(tag => UserDirectory.Allow(user, AclOperation.Describe, AmqpAclNames.TagStart + tag))
         );
+
+    /// <summary>
+    /// Sets the tags, and returns the passwords to set. A new user inherits no permission of a former one. The passwords come last, so no
+    /// login meets such remains.
+    /// </summary>
+    private async Task<List<NewPassword>> PrepareAsync(List<(string User, JsonInput Json)> users)
+    {
+        var (tags, passwords) = (new List<AclChange>(), new List<NewPassword>());
+        foreach (var (user, json) in users)
+        {
+            var (hash, isNew) = (Check(user, json), !Users.Exists(user));
+            tags.Add(PlanTags(user, json.Words("tags"), dropsPermissions: isNew));
+            if (hash is not null || isNew)
+                passwords.Add(
+                    new(user, hash ?? RabbitHashes.OfNoPassword(), json.Text("password", "") is { Length: > 0 } clear ? clear : null)
+                );
+        }
+
+        await Users.ReplaceAsync(tags);
+        return passwords;
+    }
 
     /// <summary>Checks the rights for all before it deletes one.</summary>
     public async Task<ManagementResponse> DeleteAsync(List<string> users)

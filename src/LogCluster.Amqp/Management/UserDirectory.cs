@@ -22,6 +22,9 @@ internal sealed class UserDirectory(ApiCall call)
 {
     private const int SaltBytes = 32;
 
+    /// <summary>The most ACLs or passwords in one request. Each request about ACLs makes the nodes index all of them anew.</summary>
+    private const int RequestEntriesMax = 1_000;
+
     private (AclImage Of, ILookup<string, Acl> Acls)? _byPrincipal;
 
     /// <summary>Why this cluster could not hold a user to its password and permissions, as a clause; null if it can.</summary>
@@ -127,20 +130,22 @@ internal sealed class UserDirectory(ApiCall call)
     public async Task ReplaceAsync(List<Acl> present, List<Acl> wanted)
     {
         var (added, deleted) = (wanted.Except(present).ToList(), present.Except(wanted).ToList());
-        if (added is [_, ..])
+        if (added is [] && deleted is [])
+            return;
+        foreach (var some in added.Chunk(RequestEntriesMax))
         {
-            var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = added.ConvertAll(acl => acl.ToCreation()) });
+            var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = [.. some.Select(acl => acl.ToCreation())] });
             response.Results.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            added.ForEach(acl => call.Rights.Audit($"added the ACL: {acl}"));
+            Array.ForEach(some, acl => call.Rights.Audit($"added the ACL: {acl}"));
         }
 
-        if (deleted is [_, ..])
+        foreach (var some in deleted.Chunk(RequestEntriesMax))
         {
             var response = await call.Node.Controller.DeleteAclsAsync(
-                new() { Filters = deleted.ConvertAll(acl => AclFilter.Exactly(acl).ToDeletion()) }
+                new() { Filters = [.. some.Select(acl => AclFilter.Exactly(acl).ToDeletion())] }
             );
             response.FilterResults.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            deleted.ForEach(acl => call.Rights.Audit($"deleted the ACL: {acl}"));
+            Array.ForEach(some, acl => call.Rights.Audit($"deleted the ACL: {acl}"));
         }
 
         await call.UntilAsync(() =>
@@ -148,31 +153,41 @@ internal sealed class UserDirectory(ApiCall call)
         );
     }
 
-    /// <summary>Creates the user if necessary.</summary>
-    /// <param name="password">Null if only its hash is known. SCRAM then gets a random secret.</param>
-    public async Task SetPasswordAsync(string user, byte[] hash, string? password)
+    /// <summary>The same for many users, in few requests.</summary>
+    public Task ReplaceAsync(List<AclChange> changes) =>
+        ReplaceAsync([.. changes.SelectMany(change => change.Present)], [.. changes.SelectMany(change => change.Wanted)]);
+
+    /// <summary>Creates the users if necessary. Each may occur once.</summary>
+    public async Task SetPasswordsAsync(List<NewPassword> passwords)
     {
-        var stale = ScramMechanism
-            .All.Where(mechanism => !hash.AsSpan().SequenceEqual(Image.Credentials.Find(user, mechanism)?.RabbitHash))
-            .ToList();
-        foreach (var mechanism in stale)
-            await SetAsync(CredentialOf(user, mechanism, hash, password));
-        if (stale is [_, ..])
-            call.Rights.Audit($"set the password of user/{user}");
+        foreach (var some in passwords.Chunk(RequestEntriesMax))
+        {
+            var changed = some.Where(one => ScramMechanism.All.Any(mechanism => IsStale(one, mechanism))).ToList();
+            foreach (var mechanism in ScramMechanism.All)
+                await SetAsync([
+                    .. changed.Where(one => IsStale(one, mechanism)).Select(one => CredentialOf(one.User, mechanism, one.Hash, one.Clear)),
+                ]);
+            changed.ForEach(one => call.Rights.Audit($"set the password of user/{one.User}"));
+        }
+
+        bool IsStale(NewPassword password, ScramMechanism mechanism) =>
+            !password.Hash.AsSpan().SequenceEqual(Image.Credentials.Find(password.User, mechanism)?.RabbitHash);
     }
 
-    /// <summary>Whether it still has the password that <see cref="InstallPasswordAsync"/> has set.</summary>
+    /// <summary>Whether it still has the password that <see cref="InstallPasswordsAsync"/> has set.</summary>
     public bool HasInstalledPassword(string user) => HashOf(user) is { } hash && GrantsOf(user).Contains(MarkOf(user, hash));
 
-    /// <summary>Sets a password from the settings of the node. Its mark comes first, so a crash leaves none without it.</summary>
-    public async Task InstallPasswordAsync(string user, byte[] hash, string? password)
+    /// <summary>Sets passwords from the settings of the node. Their marks come first, so a crash leaves none without one.</summary>
+    public async Task InstallPasswordsAsync(List<NewPassword> passwords)
     {
-        var marks = GrantsOf(user).FindAll(acl => acl.Name.StartsWith(AmqpAclNames.InstalledStart, StringComparison.Ordinal));
-        var mark = MarkOf(user, hash);
-        if (!marks.Contains(mark))
-            await ReplaceAsync([], [mark]);
-        await SetPasswordAsync(user, hash, password);
-        await ReplaceAsync(marks.FindAll(other => other != mark), []);
+        var present = passwords
+            .SelectMany(one => GrantsOf(one.User))
+            .Where(acl => acl.Name.StartsWith(AmqpAclNames.InstalledStart, StringComparison.Ordinal))
+            .ToList();
+        var marks = passwords.ConvertAll(one => MarkOf(one.User, one.Hash));
+        await ReplaceAsync([], [.. marks.Except(present)]);
+        await SetPasswordsAsync(passwords);
+        await ReplaceAsync([.. present.Except(marks)], []);
     }
 
     /// <summary>Gives SCRAM the password of a user of whom only the hash was known. Any other password changes nothing.</summary>
@@ -187,7 +202,7 @@ internal sealed class UserDirectory(ApiCall call)
                 continue;
             var credential = CredentialOf(user, mechanism, known.RabbitHash, password);
             credential.RequiresSameHash = true;
-            await SetAsync(credential);
+            await SetAsync([credential]);
             await call.SpreadMetadataAsync();
             call.Rights.Audit($"derived the {mechanism.Name} password of user/{user}");
         }
@@ -251,14 +266,17 @@ internal sealed class UserDirectory(ApiCall call)
             throw AmqpException.Precondition($"the controller refuses the change: {message ?? $"{error}"}");
     }
 
-    private async Task SetAsync(AlterUserScramCredentialsRequest.ScramCredentialUpsertion credential)
+    private async Task SetAsync(List<AlterUserScramCredentialsRequest.ScramCredentialUpsertion> credentials)
     {
-        var before = Salt();
-        await AlterAsync(new() { Upsertions = [credential] });
+        if (credentials is [])
+            return;
+        var before = credentials.ConvertAll(SaltOf);
+        await AlterAsync(new() { Upsertions = credentials });
         // Other nodes may set the same user at the same time, so any new value ends the wait.
-        await call.UntilAsync(() => Task.FromResult(!Salt().AsSpan().SequenceEqual(before)));
+        await call.UntilAsync(() => Task.FromResult(!credentials.Where((one, i) => SaltOf(one).AsSpan().SequenceEqual(before[i])).Any()));
 
-        byte[]? Salt() => Image.Credentials.Find(credential.Name, ScramMechanism.Find(credential.Mechanism)!)?.Salt;
+        byte[]? SaltOf(AlterUserScramCredentialsRequest.ScramCredentialUpsertion credential) =>
+            Image.Credentials.Find(credential.Name, ScramMechanism.Find(credential.Mechanism)!)?.Salt;
     }
 
     private async Task AlterAsync(AlterUserScramCredentialsRequest request) =>
@@ -289,3 +307,9 @@ internal sealed class UserDirectory(ApiCall call)
         return _byPrincipal!.Value.Acls[$"{Principal.User(user)}"];
     }
 }
+
+/// <summary>Some ACLs of a user, and those that are to replace them.</summary>
+internal readonly record struct AclChange(List<Acl> Present, List<Acl> Wanted);
+
+/// <param name="Clear">Null if only the hash is known. SCRAM then gets a random secret.</param>
+internal readonly record struct NewPassword(string User, byte[] Hash, string? Clear);

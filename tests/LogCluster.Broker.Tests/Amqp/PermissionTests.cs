@@ -363,6 +363,27 @@ public sealed class PermissionTests : IDisposable
         });
     }
 
+    [Fact]
+    public void An_import_sets_many_users_in_few_requests_and_takes_the_last_of_two_entries()
+    {
+        var names = Enumerable.Range(0, 1_200).Select(number => $"u{number}").ToList();
+        var users = names.Select(name => $$"""{"name":"{{name}}","password":"","tags":"management"}""");
+        var permissions = names.Select(name => $$"""{"user":"{{name}}","vhost":"bank","configure":"","write":".*","read":".*"}""");
+        var definitions = $$"""
+            {
+              "users": [{{string.Join(',', users)}}, {"name":"u0","password":"","tags":"monitoring"}],
+              "permissions": [{{string.Join(',', permissions)}}, {"user":"u0","vhost":"bank","configure":"","write":"","read":""}]
+            }
+            """;
+        Expect(200, "admin", "GET users");
+        var startMs = _node.NowMs;
+        Expect(204, "admin", "POST definitions", definitions);
+        Assert.InRange(_node.NowMs - startMs, 0, 1_000);
+        Assert.Equal("""["monitoring"]""", Call("admin", "GET users/u0").Json!["tags"]!.ToJsonString());
+        Assert.Equal("", $"{Call("admin", "GET permissions/bank/u0").Json!["read"]}");
+        Assert.Equal(".*", $"{Call("admin", "GET permissions/bank/u1199").Json!["read"]}");
+    }
+
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
 
     private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
