@@ -202,6 +202,9 @@ public sealed class BrokerNode(
     public Task<ManagementResponse> ManageAmqpAsync(ManagementRequest request) =>
         _replicas!.Amqp.ManageAsync(request with { Listeners = AmqpAddresses });
 
+    /// <inheritdoc cref="NodeAmqp.Outage"/>
+    public string? AmqpOutage => _replicas?.Amqp.Outage;
+
     /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
     public Task CompletePasswordAsync(Caller caller, string password) => _replicas!.Amqp.CompletePasswordAsync(caller, password);
 

@@ -58,6 +58,9 @@ public sealed class QueueNode : ILinkReceiver
     /// <inheritdoc cref="IQueueDeclarations.Version"/>
     public long DeclarationsVersion => _gateway.Topology.Version;
 
+    /// <inheritdoc cref="TopologyCopy.Outage"/>
+    public string? Outage => _gateway.Topology.Outage;
+
     /// <summary>Null while this node does not know the topology. A queue that no longer exists has no settings.</summary>
     public QueueDeclaration? DeclarationOf(string queueId)
     {

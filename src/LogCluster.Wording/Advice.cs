@@ -14,7 +14,7 @@ public static class Advice
             ? failure.Message
             : e.Fault switch
             {
-                AdminFault.NoController or AdminFault.NoTransactionCoordinator => $"{e.Message} See: logctl health",
+                AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable => $"{e.Message} See: logctl health",
                 AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
                 AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
                 AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>

@@ -190,7 +190,7 @@ public sealed class ManagementClient(Cluster cluster)
 
     /// <summary>RabbitMQ has status 401 for a missing right.</summary>
     private static AdminException RefusalOf(int status, JsonNode? json) =>
-        new($"AMQP: {json?["reason"]}.") { Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None };
+        new($"AMQP: {$"{json?["reason"]}".TrimEnd('.')}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other) { Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None };
 
     private async Task<List<AmqpQueueStorage>> TryListStorageAsync(params string[] path)
     {

@@ -43,6 +43,7 @@ public enum AdminFault
     UserUnknown,
     AclUnknown,
     QueueUnknown,
+    QueuesUnavailable,
 
     /// <summary>Queues of several virtual hosts, or a share group too, have one name.</summary>
     QueueAmbiguous,

@@ -22,7 +22,9 @@ internal static class ManagementApi
             if (request.Method == "GET" && call.Path is ["queue-names"])
                 return new QueueCalls(call).ListStorage();
             new UserCalls(call).RequireTag();
-            await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
+            await call.UntilAsync(() =>
+                call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)
+            );
             if (request.Method is "PUT" or "POST" && AdmitsBody(call))
                 await call.ReadBodyAsync();
             return await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));

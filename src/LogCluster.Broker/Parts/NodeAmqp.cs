@@ -29,6 +29,9 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     public AmqpRules Rules => node.Probe.Amqp;
 
+    /// <inheritdoc cref="QueueNode.Outage"/>
+    public string? Outage => _built?.Outage;
+
     long IQueueDeclarations.Version => _built?.DeclarationsVersion ?? -1;
 
     bool IQueueDeclarations.IsDeclared(string groupId) => QueueIdOf(groupId) is not null;

@@ -23,6 +23,9 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     /// <summary>A copy that is older may miss a tombstone, which compaction removes after an hour.</summary>
     private const int AgeMsMax = 1_200_000;
 
+    /// <summary>The time that a fail-over may take after the session of the former leader has timed out.</summary>
+    private const int FailOverMs = 5_000;
+
     private static readonly TimeSpan CatchUpMax = TimeSpan.FromSeconds(1);
 
     private readonly Lock _lock = new();
@@ -34,6 +37,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
     private (Topology?, long) _announcedPolicies;
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
+    private long _lastHeardMs = long.MaxValue;
 
     /// <summary>True while the copy has every change that was confirmed to a client.</summary>
     public bool HasLease
@@ -45,6 +49,12 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
                 || (monotonicMs < startMs + TopologyLeases.LeaseMs && !node.Gate.IsInDoubt && startMs > Volatile.Read(ref _fencedMs));
         }
     }
+
+    /// <summary>Says so in a sentence if no leader has responded for longer than a fail-over takes; otherwise null.</summary>
+    public string? Outage =>
+        !HasLease && Volatile.Read(ref _lastHeardMs) < node.MonotonicMs - node.Config.BrokerSessionTimeoutMs - FailOverMs
+            ? "This node runs, but reaches no leader of __amqp_topology, so it serves no queue. Most nodes may be down."
+            : null;
 
     /// <summary>The copy has all records below this offset.</summary>
     public long AppliedOffset => _applied.Current;
@@ -185,6 +195,7 @@ internal sealed class TopologyCopy(AmqpContext node, NodeLinks links, Action<Uui
                 continue;
             }
 
+            Volatile.Write(ref _lastHeardMs, node.MonotonicMs);
             if (response.HasDiverged)
                 break;
             Volatile.Write(ref _seenOffset, response.NextOffset);

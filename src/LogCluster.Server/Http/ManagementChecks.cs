@@ -51,6 +51,7 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
             [
                 .. node.ReasonsNotReady,
                 .. Unless(node.AmqpAddresses.Count > 0, NoListener),
+                .. node.AmqpOutage is { } outage ? [outage] : Array.Empty<string>(),
                 .. ConnectionLimit(),
             ],
             ["below-node-connection-limit"] => ConnectionLimit(),
