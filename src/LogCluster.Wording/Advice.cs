@@ -7,6 +7,12 @@ namespace LogCluster.Wording;
 /// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
 public static class Advice
 {
+    /// <summary>For a user that has only the tags and permissions of RabbitMQ.</summary>
+    public const string OnlyPermissions =
+        "RabbitMQ's tags and permissions give no right on topics, groups and the cluster, so this user sees and may do little here. "
+        + "Use the default user, or add yours to super.users. "
+        + "If there is no default user, restart the node with RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS.";
+
     public static string Explain(Exception failure) => SafeText.Escape(WithRemedy(failure), keepsLines: true);
 
     private static string WithRemedy(Exception failure) =>
@@ -35,6 +41,8 @@ public static class Advice
                 AdminFault.QueueUnknown => $"{e.Message} See: logctl queues list",
                 AdminFault.QueueAmbiguous => $"{e.Message} Name one with --vhost; a share group has the empty one.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
+                _ when e is NoBrokerException && e.Message.Contains("credentials are not valid", StringComparison.Ordinal) =>
+                    $"{e.Message} A user that came from RabbitMQ with a hash must first log in to the console once.",
                 _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
                     + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
                 _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",

@@ -20,7 +20,8 @@ public static class QueueText
             { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
             { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
             { Group: null } => new($"{queue.Name} is temporary, so it has no log and no verdict.", null),
-            _ => new($"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}.", null),
+            _ => new($"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}. "
+ + "The default user and those in super.users have it, but no tag or permission of RabbitMQ gives it.", null),
         };
 
     /// <summary>The same in one word.</summary>

@@ -53,6 +53,19 @@ public sealed class ManagementClient(Cluster cluster)
     /// <summary>The same with the queues in which delayed exchanges keep their due messages.</summary>
     internal Task<List<AmqpQueueStorage>> StorageWithHiddenAsync() => TryListStorageAsync("queue-names");
 
+    /// <summary>Whether the caller has RabbitMQ's tags and permissions, and no other right. False if the cluster cannot say.</summary>
+    public async Task<bool> HasOnlyPermissionsAsync()
+    {
+        try
+        {
+            return await ReadAsync("has-only-permissions") is (200, { } json) && (bool)json;
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            return false;
+        }
+    }
+
     internal async Task<bool> IsServedAsync() => (await ReadAsync("queue-names")).Status != 0;
 
     internal Task<List<AmqpQueueRow>> QueuesAsync(string? host) => ListAsync(QueueOf, "queues", host);

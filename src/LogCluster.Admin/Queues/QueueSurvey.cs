@@ -167,7 +167,10 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     {
         var group = RequireGroup();
         var partitions = Diagnosed?.Verdict.Partitions
-            ?? throw new AdminException($"You may not describe group {group} of the queue {Name}.");
+            ?? throw new AdminException($"You may not describe group {group} of the queue {Name}.")
+            {
+                Error = ErrorCode.GroupAuthorizationFailed,
+            };
         return partitions
             .FirstOrDefault(one => one.Sample.Lag.Records > 0 && one.Sample.Id.Partition == (index ?? one.Sample.Id.Partition))
             ?.Sample.Id

@@ -21,6 +21,9 @@ internal static class ManagementApi
                 return new QueueCalls(call).ListNamed(queue);
             if (request.Method == "GET" && call.Path is ["queue-names"])
                 return new QueueCalls(call).ListStorage();
+            // Tools ask this after a denial, so it needs no tag.
+            if (request.Method == "GET" && call.Path is ["has-only-permissions"])
+                return ManagementResponse.Of(call.Users.HasOnlyPermissions(request.Caller.Principal.Name));
             new UserCalls(call).RequireTag();
             await call.UntilAsync(() =>
                 call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)

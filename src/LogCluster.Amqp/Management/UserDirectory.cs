@@ -92,6 +92,9 @@ internal sealed class UserDirectory(ApiCall call)
     public bool MaySee(string user) =>
         HashOf(user) is not null || call.Rights.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
 
+    /// <summary>A user of this API, without any right of Kafka's protocol.</summary>
+    public bool HasOnlyPermissions(string user) => HashOf(user) is not null && !BelongsToKafka(user);
+
     /// <summary>Kafka's protocol knows this name, and this API has not set its password.</summary>
     public bool IsForeign(string user) => HashOf(user) is null && BelongsToKafka(user);
 

@@ -196,6 +196,28 @@ public sealed class RabbitUserTests : IDisposable
         Assert.Contains("an ACL for all topics", $"{refusal!["reason"]}", StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Logctl_tells_an_administrator_of_the_definitions_how_to_get_in_and_get_rights()
+    {
+        await using var node = await StartWithDefinitionsAsync();
+        await File.WriteAllLinesAsync(
+            _config,
+            [
+                "security.protocol=SASL_PLAINTEXT",
+                "sasl.mechanism=SCRAM-SHA-512",
+                "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"boss\" password=\"first\";",
+            ]
+        );
+        Assert.Contains("log in to the console once", await ErrorsOfAsync("queues list"));
+        using var boss = new ApiClient(node.ApiPorts[0], "boss:first");
+        await boss.ExpectAsync(204, "PUT users/boss", new { password = "first", tags = "administrator" });
+        foreach (var command in (string[])["queues list", "queues peek orders", "queues skip orders", "health"])
+            Assert.Contains("restart the node with RABBITMQ_DEFAULT_USER", await ErrorsOfAsync(command));
+
+        async Task<string> ErrorsOfAsync(string command) =>
+            (await new Tool(Executables.Logctl, ["-b", node.Brokers.Bootstrap, "--command-config", _config, .. command.Split(' ')]).TryAsync()).Errors;
+    }
+
     private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
         AmqpClient.ConnectAsync($"amqp://{login}@127.0.0.1:{node.AmqpPorts[0]}/shop");
 

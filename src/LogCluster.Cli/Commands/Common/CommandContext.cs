@@ -134,6 +134,15 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             : "";
     }
 
+    /// <summary>Follows an output that lacks something for want of a right. Tells a user of RabbitMQ how to get it.</summary>
+    public async Task NoteOnlyPermissionsAsync()
+    {
+        if (!await new ManagementClient(Cluster).HasOnlyPermissionsAsync())
+            return;
+        await Output.FlushAsync(cancellation);
+        await Error.WriteLineAsync(Advice.OnlyPermissions);
+    }
+
     /// <summary>Prints warnings on stderr, after the output so far.</summary>
     public void Warn(IEnumerable<PlanWarning> warnings)
     {
@@ -225,6 +234,12 @@ internal sealed class LogctlCommand(string name, string description, params stri
                 catch (UnusableTopicException e) when (!e.Error.IsDenial())
                 {
                     throw new LogctlException($"{e.Message}{await context.SuggestTopicAsync(e.Topic)}");
+                }
+                catch (AdminException e) when (e.Error.IsDenial())
+                {
+                    if (await new ManagementClient(context.Cluster).HasOnlyPermissionsAsync())
+                        throw new LogctlException($"{e.Message}\n{Advice.OnlyPermissions}") { Error = e.Error };
+                    throw;
                 }
             }
         );

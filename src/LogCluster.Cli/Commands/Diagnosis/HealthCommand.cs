@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -53,10 +54,19 @@ internal static class HealthCommand
             if (context.Get(wait) is { } text)
                 return Show(context, await WaitAsync(context, WaitOption.Parse(text), run));
             var exitCode = ExitCode.Done;
-            await WatchOption.RunAsync(context, watch, async () => exitCode = Show(context, await run()));
+            await WatchOption.RunAsync(context, watch, async () =>
+            {
+                var checks = await run();
+                exitCode = Show(context, checks);
+                if (checks.SelectMany(check => check.Problems).Any(IsDenial))
+                    await context.NoteOnlyPermissionsAsync();
+            });
             return exitCode;
         });
     }
+
+    private static bool IsDenial(Finding problem) =>
+        problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial();
 
     private static async Task<IReadOnlyList<HealthCheck>> RunAsync(CommandContext context, int? stopping, double diskPercentMax)
     {

@@ -70,8 +70,10 @@ internal static class QueuesCommand
                 var queues = await WithRatesAsync(context, () =>
                     new QueueSurvey(context.Admin, context.Cancellation).ListAsync(context.Get(host))
                 );
-                using var rows = context.List("No queues.", Columns);
-                queues.ForEach(queue => rows.Write(CellsOf(queue)));
+                using (var rows = context.List("No queues.", Columns))
+                    queues.ForEach(queue => rows.Write(CellsOf(queue)));
+                if (queues.Exists(queue => queue is { Group: not null, Diagnosed: null }))
+                    await context.NoteOnlyPermissionsAsync();
             }));
     }
 
