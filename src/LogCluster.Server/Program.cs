@@ -61,6 +61,7 @@ internal static class Program
         if (dev is not null)
             dev = dev with
             {
+                HasRabbitLogins = RabbitImage.HasAddedLogins(config),
                 HasUsualConsole = dev.SettingsOf(1).Contains($"{NodeConsole.ListenerKey}={config.ConsoleListener}", StringComparer.Ordinal),
             };
         if (logging is not null)

@@ -74,6 +74,20 @@ public sealed class DevTests : IDisposable
         Assert.Equal(0, await dev.EndAsync());
     }
 
+    [Fact]
+    public async Task With_a_default_user_the_advice_names_no_guest_and_says_how_logctl_logs_in()
+    {
+        var port = Ports.Free(5672 - 9092, 200);
+        using var dev = new RunningNodes(
+            _directory,
+            $"export RABBITMQ_DEFAULT_USER=app RABBITMQ_DEFAULT_PASS=secret; logcluster dev --port {port}"
+        );
+        await dev.ExpectAsync("amqp://USER:PASSWORD@localhost");
+        await dev.ExpectAsync("sasl.mechanism=SCRAM-SHA-512");
+        dev.PressControlC();
+        Assert.Equal(0, await dev.EndAsync());
+    }
+
     private static bool HasIPv6Loopback =>
         NetworkInterface
             .GetAllNetworkInterfaces()

@@ -94,6 +94,9 @@ internal sealed partial class RabbitImage
             ? Explained(() => new RabbitImage(RabbitSettings.Read(environment)))
             : null;
 
+    /// <summary>Whether every port asks for a login because of these settings.</summary>
+    public static bool HasAddedLogins(NodeConfig config) => config.Effective(AuthorizerKey).Origin == LoginsOrigin;
+
     /// <summary>Returns the values that these settings add to <paramref name="given"/>, which override them.</summary>
     public List<ConfigValue> Complete(List<ConfigValue> given)
     {
@@ -131,7 +134,7 @@ internal sealed partial class RabbitImage
     /// <summary>What the node makes during its start; null for nothing.</summary>
     public Installation? InstallationFor(NodeConfig config)
     {
-        var hasOurLogins = config.Effective(AuthorizerKey).Origin == LoginsOrigin;
+        var hasOurLogins = HasAddedLogins(config);
         var user =
             NamedUser is null && !hasOurLogins
                 ? null
@@ -158,7 +161,7 @@ internal sealed partial class RabbitImage
         var log = logging.CreateLogger(LogLevels.NameOf(LogArea.Node));
         if (string.Join(", ", names.Distinct(StringComparer.Ordinal)) is { Length: > 0 } text)
             LogRabbitSettingsUnserved(log, text);
-        if (config.Effective(AuthorizerKey).Origin == LoginsOrigin)
+        if (HasAddedLogins(config))
             LogRabbitLoginsRequired(log);
     }
 

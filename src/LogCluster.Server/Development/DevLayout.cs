@@ -21,11 +21,24 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public IEnumerable<int> Ids => Enumerable.Range(1, NodeCount);
 
     public string Advice =>
-        $"""
-            {Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data. Try in another terminal:
-              echo 'hello, world' | kcat -b {AddressOf(1)} -P -t greetings
-              kcat -b {AddressOf(1)} -C -t greetings -o beginning -e
-            """;
+        $"{Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data.{(HasRabbitLogins ? '\n' : ' ')}{FirstSteps}";
+
+    /// <summary>RabbitMQ's settings name the users, so neither guest nor a client without a login gets in.</summary>
+    public bool HasRabbitLogins { get; init; }
+
+    private string FirstSteps =>
+        HasRabbitLogins
+            ? $"""
+                Every port asks for a login. For logctl -b {AddressOf(1)} --command-config FILE, write into that file:
+                  security.protocol=SASL_PLAINTEXT
+                  sasl.mechanism=SCRAM-SHA-512
+                  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="USER" password="PASSWORD";
+                """
+            : $"""
+                Try in another terminal:
+                  echo 'hello, world' | kcat -b {AddressOf(1)} -P -t greetings
+                  kcat -b {AddressOf(1)} -C -t greetings -o beginning -e
+                """;
 
     /// <summary><c>logcluster.http.listener</c> as the user gave it. The first node gets it, and the others the next ports.</summary>
     public string? HttpListener { get; init; }
@@ -57,7 +70,9 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
             : "";
 
     private string AmqpAdvice =>
-        AmqpIds is [var first, ..] ? $"RabbitMQ's clients connect to amqp://guest:guest@localhost:{AmqpPortOf(first)}\n" : "";
+        AmqpIds is [var first, ..]
+            ? $"RabbitMQ's clients connect to amqp://{(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")}@localhost:{AmqpPortOf(first)}\n"
+            : "";
 
     /// <summary>False if the user has chosen another listener for the console, or none.</summary>
     public bool HasUsualConsole { get; init; } = true;
