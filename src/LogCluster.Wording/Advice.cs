@@ -11,7 +11,7 @@ public static class Advice
     public const string OnlyPermissions =
         "RabbitMQ's tags and permissions give no right on topics, groups and the cluster, so this user sees and may do little here. "
         + "Use the default user, or add yours to super.users. "
-        + "If there is no default user, restart the node with RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS.";
+        + "If there is no default user, restart the node with a new RABBITMQ_DEFAULT_USER and its RABBITMQ_DEFAULT_PASS.";
 
     public static string Explain(Exception failure) => SafeText.Escape(WithRemedy(failure), keepsLines: true);
 
@@ -20,7 +20,8 @@ public static class Advice
             ? failure.Message
             : e.Fault switch
             {
-                AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable => $"{e.Message} See: logctl health",
+                AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable =>
+                    $"{e.Message} See: logctl health",
                 AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
                 AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
                 AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>

@@ -101,10 +101,11 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }
 
-    /// <summary>A default user that somebody has deleted must not come back. Its ACLs outlast it, so the cluster keeps an owner.</summary>
+    /// <summary>A default user that somebody has deleted must not come back. Its ACLs outlast it, so only a new name replaces it.</summary>
     private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)
     {
-        var lacksOwner = user.OwnsCluster && !call.Node.Image.Acls.ById.Values.Any(acl => acl.Type == ResourceType.Cluster);
+        var owners = call.Node.Image.Acls.Set.Of(ResourceType.Cluster).Select(acl => Principal.TryParse(acl.Principal)?.Name ?? "");
+        var lacksOwner = user.OwnsCluster && !owners.Any(name => name == user.Name || name == Acl.Wildcard || call.Users.Exists(name));
         if (!call.Users.Exists(user.Name) && (user.IsImplied ? !HasUsers(call) : lacksOwner || !hadUsers))
             await AddAsync(call, user);
         else if (lacksOwner && MayOwnCluster(call, user))

@@ -71,6 +71,20 @@ public sealed class RabbitUserTests : IDisposable
     }
 
     [Fact]
+    public async Task A_default_user_with_a_new_name_replaces_a_deleted_one()
+    {
+        await File.WriteAllTextAsync(_config, "default_user = app\ndefault_pass = secret");
+        await using var node = await AmqpNodes.StartWithVariablesAsync($"RABBITMQ_CONFIG_FILE={_config}");
+        using var app = new ApiClient(node.ApiPorts[0], "app:secret");
+        await app.ExpectAsync(201, "PUT users/boss", new { password = "first", tags = "administrator" });
+        await app.ExpectAsync(204, "DELETE users/app");
+        await File.WriteAllTextAsync(_config, "default_user = heir\ndefault_pass = secret");
+        await node.Nodes[0].RestartAsync(killed: false);
+        using var heir = new ApiClient(node.ApiPorts[0], "heir:secret");
+        await heir.ExpectAsync(200, "GET users");
+    }
+
+    [Fact]
     public async Task A_move_copies_users_and_its_dry_run_foresees_what_the_target_refuses()
     {
         await using var from = await StartWithDefinitionsAsync();
@@ -212,10 +226,15 @@ public sealed class RabbitUserTests : IDisposable
         using var boss = new ApiClient(node.ApiPorts[0], "boss:first");
         await boss.ExpectAsync(204, "PUT users/boss", new { password = "first", tags = "administrator" });
         foreach (var command in (string[])["queues list", "queues peek orders", "queues skip orders", "health"])
-            Assert.Contains("restart the node with RABBITMQ_DEFAULT_USER", await ErrorsOfAsync(command));
+            Assert.Contains("restart the node with a new RABBITMQ_DEFAULT_USER", await ErrorsOfAsync(command));
 
         async Task<string> ErrorsOfAsync(string command) =>
-            (await new Tool(Executables.Logctl, ["-b", node.Brokers.Bootstrap, "--command-config", _config, .. command.Split(' ')]).TryAsync()).Errors;
+            (
+                await new Tool(
+                    Executables.Logctl,
+                    ["-b", node.Brokers.Bootstrap, "--command-config", _config, .. command.Split(' ')]
+                ).TryAsync()
+            ).Errors;
     }
 
     private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
