@@ -14,14 +14,30 @@ public static class QueueText
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>The verdict on a queue, or why there is none.</summary>
-    public static VerdictText VerdictOf(QueueInfo queue) =>
+    public static VerdictText VerdictOf(QueueInfo queue)
+    {
+        var text = VerdictOnMessages(queue);
+        return Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead
+            ? text with
+            {
+                Sentence =
+                    $"{text.Sentence} Its binding from {dead.Source} routes nothing, because its maker has lost a right. "
+                    + "Bind it again as a user with the rights.",
+            }
+            : text;
+    }
+
+    private static VerdictText VerdictOnMessages(QueueInfo queue) =>
         queue switch
         {
             { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
             { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
             { Group: null } => new($"{queue.Name} is temporary, so it has no log and no verdict.", null),
-            _ => new($"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}. "
- + "The default user and those in super.users have it, but no tag or permission of RabbitMQ gives it.", null),
+            _ => new(
+                $"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}. "
+                    + "The default user and those in super.users have it, but no tag or permission of RabbitMQ gives it.",
+                null
+            ),
         };
 
     /// <summary>The same in one word.</summary>
@@ -38,7 +54,8 @@ public static class QueueText
         };
 
     public static bool IsProblem(QueueInfo queue) =>
-        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true };
+        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true }
+        || Array.Exists(queue.Bindings, binding => binding.IsDead);
 
     /// <summary>The words that name a queue in a command.</summary>
     public static string WordsFor(string name, string host) =>

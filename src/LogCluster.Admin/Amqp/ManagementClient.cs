@@ -170,7 +170,10 @@ public sealed class ManagementClient(Cluster cluster)
             $"{row["destination"]}",
             $"{row["destination_type"]}" == "queue",
             PairsOf(row["arguments"])
-        );
+        )
+        {
+            IsDead = (bool?)row["dead"] == true,
+        };
 
     private static QueueConsumer ConsumerOf(JsonNode row) =>
         new($"{row["consumer_tag"]}", $"{row["channel_details"]!["user"]}")
@@ -203,7 +206,10 @@ public sealed class ManagementClient(Cluster cluster)
 
     /// <summary>RabbitMQ has status 401 for a missing right.</summary>
     private static AdminException RefusalOf(int status, JsonNode? json) =>
-        new($"AMQP: {$"{json?["reason"]}".TrimEnd('.')}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other) { Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None };
+        new($"AMQP: {$"{json?["reason"]}".TrimEnd('.')}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other)
+        {
+            Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None,
+        };
 
     private async Task<List<AmqpQueueStorage>> TryListStorageAsync(params string[] path)
     {
@@ -326,6 +332,10 @@ public sealed record AmqpQueueStorage(string Vhost, string Name, string Topic, s
 /// <summary>An exchange of AMQP. Only one that delays has pending messages, and a topic for them.</summary>
 public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, string? Topic, AmqpBindingRow[] Bindings);
 
-public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments);
+public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments)
+{
+    /// <summary>Its maker has lost a right, so it routes nothing.</summary>
+    public bool IsDead { get; init; }
+}
 
 public sealed record AmqpConnectionRow(string Vhost, string Name, string Client, string User, string State, int Channels, long ConnectedMs);

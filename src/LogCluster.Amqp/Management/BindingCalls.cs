@@ -64,6 +64,7 @@ internal sealed class BindingCalls(ApiCall call)
                 Source = source.Name,
                 Key = record.Key,
                 Arguments = new(record.Arguments),
+                IsDead = !new RouteOwner(record.Owner).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target),
             };
     }
 }
@@ -78,6 +79,9 @@ internal sealed record BindingRow(
     FieldTable Arguments = default
 )
 {
+    /// <summary>Its maker has lost a right, so it routes nothing.</summary>
+    public bool IsDead { get; init; }
+
     /// <summary>Tells apart the bindings with the same ends: the escaped key, and behind a tilde a hash of the arguments.</summary>
     public string PropertiesKey
     {
@@ -109,6 +113,8 @@ internal sealed record BindingRow(
     {
         var row = Definition;
         row["properties_key"] = PropertiesKey;
+        if (IsDead)
+            row["dead"] = true;
         return row;
     }
 }

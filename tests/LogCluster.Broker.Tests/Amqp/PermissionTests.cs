@@ -384,6 +384,21 @@ public sealed class PermissionTests : IDisposable
         Assert.Equal(".*", $"{Call("admin", "GET permissions/bank/u1199").Json!["read"]}");
     }
 
+    [Fact]
+    public void A_binding_whose_maker_has_lost_its_permission_is_marked_until_another_user_binds_it()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", All);
+        Expect(201, "shop", "PUT queues/bank/jobs", """{"durable":true}""");
+        Expect(201, "shop", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
+        Assert.False(IsDead());
+        Expect(204, "admin", "DELETE permissions/bank/shop");
+        Assert.True(IsDead());
+        Expect(201, "admin", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
+        Assert.False(IsDead());
+
+        bool IsDead() => (bool?)Call("admin", "GET bindings/bank/e/amq.fanout/q/jobs").Json![0]!["dead"] == true;
+    }
+
     private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
 
     private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));

@@ -231,7 +231,7 @@ internal static class QueuesCommand
             queue.Figures.DeliverRate,
             queue.Figures.AckRate,
             queue.Topics,
-            Array.ConvertAll(queue.Bindings, binding => $"{binding.Source}:{binding.Key}".TrimEnd(':')),
+            Array.ConvertAll(queue.Bindings, binding => $"{binding.Source}:{binding.Key}".TrimEnd(':') + (binding.IsDead ? " (dead)" : "")),
         ];
 }
 
