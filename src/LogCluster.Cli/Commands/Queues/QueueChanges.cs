@@ -14,7 +14,7 @@ internal static class QueueChanges
 {
     public static LogctlCommand CreateOne(CommonOptions common)
     {
-        var name = new Argument<string>("name") { Description = "Name of the new queue." };
+        var name = new Argument<string>("queue") { Description = "Name of the new queue." };
         var host = Parameter.WithValue<string?>("--vhost", "NAME", "Its virtual host. Default: /.");
         var topic = Parameter.WithValue<string?>("--topic", "NAME", "Makes it a share group on this topic, which need not exist.", "-t");
         var settings = NamedValues.Option("--config", "An argument such as x-max-length=1000, or a setting of a share group; repeatable.");
@@ -107,10 +107,8 @@ internal static class QueueChanges
             keeper,
             execute,
         };
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
+        return command.WithQueueChange(common, async (context, queue) =>
         {
-            var queue = await named.RequireAsync(context);
             if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
                 throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset needs --partition.");
             var kept = context.Get(keeper);
@@ -134,10 +132,7 @@ internal static class QueueChanges
         {
             execute,
         };
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
-            await EmptyAsync(context, execute, await named.RequireAsync(context), target: null)
-        );
+        return command.WithQueueChange(common, (context, queue) => EmptyAsync(context, execute, queue, target: null));
     }
 
     public static LogctlCommand Move(CommonOptions common)
@@ -159,10 +154,8 @@ internal static class QueueChanges
             host,
             execute,
         };
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
+        return command.WithQueueChange(common, async (context, queue) =>
         {
-            var queue = await named.RequireAsync(context);
             var survey = new QueueSurvey(context.Admin, context.Cancellation);
             var near = context.Get(host) ?? (queue.IsDeclared ? queue.Vhost : null);
             var found = await survey.RequireAsync(context.Get(target), near);
@@ -189,10 +182,8 @@ internal static class QueueChanges
             reason,
             execute,
         };
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
+        return command.WithQueueChange(common, async (context, queue) =>
         {
-            var queue = await named.RequireAsync(context);
             var topic = context.Get(origin) is { } typed ? await context.Queues.TargetInAsync(queue.Vhost, typed) : null;
             var redrive = new QueueRedrive(context.Admin, queue, new(topic, Reason: context.Get(reason)));
             var plan = await redrive.PlanAsync(context.Cancellation);
@@ -218,10 +209,8 @@ internal static class QueueChanges
             ? ("hold", "Stops the deliveries of a queue. Its consumers wait without an error, and publishers go on.")
             : ("release", "Ends a hold.");
         var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs");
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
+        return command.WithQueueChange(common, async (context, queue) =>
         {
-            var queue = await named.RequireAsync(context);
             var hold = new GroupHold(context.Admin, queue.RequireGroup());
             var plan = await hold.PlanAsync(isHeld);
             if (context.OnlyPreviews($"{verb} the queue {queue.Name}"))
@@ -248,10 +237,8 @@ internal static class QueueChanges
         {
             execute,
         };
-        var named = new QueueArgument(command);
-        return command.WithChange(common, async context =>
+        return command.WithQueueChange(common, async (context, queue) =>
         {
-            var queue = await named.RequireAsync(context);
             var deletion = new QueueDeletion(context.Admin, queue);
             var warnings = deletion.Plan();
             if (context.Get(execute))
@@ -260,6 +247,17 @@ internal static class QueueChanges
                 rows.Write(queue.Name, queue.Vhost, queue.Figures.Ready, ExecuteOption.Action(context, execute, "delete"));
             ExecuteOption.Remind(context, execute, warnings);
         });
+    }
+
+    /// <summary>Adds the words that name a queue, and runs a change of that queue.</summary>
+    private static LogctlCommand WithQueueChange(
+        this LogctlCommand command,
+        CommonOptions common,
+        Func<CommandContext, QueueInfo, Task> change
+    )
+    {
+        var named = new QueueArgument(command);
+        return command.WithChange(common, async context => await change(context, await named.RequireAsync(context)));
     }
 
     private static async Task EmptyAsync(CommandContext context, Option<bool> execute, QueueInfo queue, QueueInfo? target)
