@@ -17,14 +17,15 @@ public static class QueueText
     public static VerdictText VerdictOf(QueueInfo queue)
     {
         var text = VerdictOnMessages(queue);
-        return Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead
-            ? text with
-            {
-                Sentence =
-                    $"{text.Sentence} Its binding from {dead.Source} routes nothing, because its maker has lost a right. "
-                    + "Bind it again as a user with the rights.",
-            }
-            : text;
+        return text with { Sentence = string.Join(' ', LossesOf(queue).Prepend(text.Sentence)) };
+    }
+
+    private static IEnumerable<string> LossesOf(QueueInfo queue)
+    {
+        if (Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead)
+            yield return $"Its binding from {dead.Source} routes nothing, because its maker has lost a right. Bind it as another user.";
+        if (queue.MissingExchange is { } missing)
+            yield return $"It drops its dead letters, because the exchange {missing} does not exist.";
     }
 
     private static VerdictText VerdictOnMessages(QueueInfo queue) =>
@@ -54,8 +55,7 @@ public static class QueueText
         };
 
     public static bool IsProblem(QueueInfo queue) =>
-        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true }
-        || Array.Exists(queue.Bindings, binding => binding.IsDead);
+        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true } || LossesOf(queue).Any();
 
     /// <summary>The words that name a queue in a command.</summary>
     public static string WordsFor(string name, string host) =>

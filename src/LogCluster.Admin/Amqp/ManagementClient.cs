@@ -150,6 +150,7 @@ public sealed class ManagementClient(Cluster cluster)
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
+            MissingExchange = (string?)row["missing_dead_letter_exchange"],
             Limit = (string?)row["topic"] == (string?)row["group"] ? new(LimitOf("max-length"), LimitOf("max-length-bytes")) : default,
             Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
         };
@@ -288,6 +289,8 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
     public required string[] Arguments { get; init; }
 
     public required string? Policy { get; init; }
+
+    public required string? MissingExchange { get; init; }
 
     public required LengthLimit Limit { get; init; }
 

@@ -65,6 +65,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
             Bindings = bindings,
             Arguments = queue.Arguments,
             Policy = queue.Policy,
+            MissingExchange = queue.MissingExchange,
             Limit = queue.Limit,
         };
 
@@ -131,6 +132,9 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     public string[] Arguments { get; init; } = [];
 
     public string? Policy { get; init; }
+
+    /// <summary>Its dead-letter exchange, if that does not exist.</summary>
+    public string? MissingExchange { get; init; }
 
     internal LengthLimit Limit { get; init; }
 

@@ -101,6 +101,8 @@ internal sealed class QueueCalls(ApiCall call)
         row["effective_policy_definition"] = new FieldTable(queue.Policy?.Record.Definition ?? default).ToJson();
         row["topic"] = queue.IsInMemory ? null : queue.Record.Topic;
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
+        if (queue.Options.DeadLetterExchange is [_, ..] exchange && call.Topology.FindExchange(queue.VirtualHost, exchange) is null)
+            row["missing_dead_letter_exchange"] = exchange;
         if (!isRunning)
             return row;
         var totals = new QueueTotals(leaders);

@@ -126,6 +126,15 @@ public sealed class QueueRepairTests
         Assert.Equal(values.Where(value => value != "1500"), await logctl.ColumnsAsync("queues peek to --count 5000", "value"));
     }
 
+    [Fact]
+    public async Task A_verdict_names_a_dead_letter_exchange_that_is_missing()
+    {
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        await logctl.LinesAsync("queues create mails --config x-dead-letter-exchange=nope");
+        Assert.Contains("the exchange nope does not exist", (await logctl.ColumnsAsync("queues describe mails", "sentence"))[0]);
+    }
+
     private static AdminClient Connect(AmqpNodes node) =>
         new(
             new ClusterAccess(
