@@ -35,6 +35,7 @@ public static class Advice
                 AdminFault.PositionUnknown => $"{e.Message} Say where it is to go on: logctl groups hold --uncommitted earliest, or latest",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
                 AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
+                AdminFault.LettersUnnamed => $"{e.Message} See: logctl queues move --help",
                 AdminFault.OriginUnconfirmed => $"{e.Message} Name each origin that you expect with --origin.",
                 AdminFault.KeyPartitionUnknown => $"{e.Message} Name the partition; logctl produce takes --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",

@@ -37,6 +37,9 @@ public enum AdminFault
     OriginUnknown,
     OriginUnconfirmed,
 
+    /// <summary>Some messages of a queue name no origin, so only a move can send them on.</summary>
+    LettersUnnamed,
+
     /// <summary>A record for a compacted topic needs a partition, because that of its key is not known.</summary>
     KeyPartitionUnknown,
     UserExists,

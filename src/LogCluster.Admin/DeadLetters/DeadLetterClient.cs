@@ -2,9 +2,9 @@ using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
-using LogCluster.Admin.Queues;
 using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.DeadLetters;

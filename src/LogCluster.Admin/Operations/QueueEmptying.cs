@@ -1,5 +1,6 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Queues;
 using LogCluster.Records;
@@ -17,7 +18,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     private const int StepMessagesMax = 1_000;
 
     /// <summary>A step must also end within the moment that Ctrl-C leaves it.</summary>
-    private const int StepBytesMax = 4 << 20;
+    private static int StepBytesMax => Knob.Of(4 << 20);
 
     private bool IsAmqpPurge => target is null && queue.IsDeclared;
 
@@ -68,7 +69,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         try
         {
             await (plan.Pauses ? admin.Holds.HoldAsync(group) : admin.Holds.RequireChangeableAsync(group));
-            var messages = await (target is null ? OpenMessages.FindAsync(admin, queue) : FindExactAsync());
+            var messages = await (target is null ? OpenMessages.FindAsync(admin, group) : FindExactAsync());
             var count = target is null ? plan.Count : await MoveAsync(plan, messages, target, cancellation);
             await EndAsync(plan, messages.Ends);
             return count;
@@ -88,7 +89,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         await admin.Commits.EndBelowAsync(queue.RequireGroup(), ends);
     }
 
-    private Task<OpenMessages> FindExactAsync() => OpenMessages.FindExactAsync(admin, queue, "A move");
+    private async Task<OpenMessages> FindExactAsync() =>
+        (await OpenMessages.FindAsync(admin, queue.RequireGroup())).RequireExact(queue.Name, "A move");
 
     private async Task<List<(string Name, Uuid Id)>> TopicIdsAsync() =>
         [
@@ -103,7 +105,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
         var (count, bytes) = (into.Figures.Ready ?? 0, 0L);
         if (into.Limit.Bytes is not null)
         {
-            await foreach (var record in (await OpenMessages.FindAsync(admin, into)).ReadAsync(CancellationToken.None))
+            await foreach (var record in (await OpenMessages.FindAsync(admin, into.RequireGroup())).ReadAsync(CancellationToken.None))
                 bytes += record.Value?.Length ?? 0;
         }
 

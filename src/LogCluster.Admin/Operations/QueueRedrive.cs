@@ -1,6 +1,7 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Queues;
 using LogCluster.Admin.Topics;
@@ -30,7 +31,8 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         {
             throw new AdminException(
                 $"Not all messages of {queue.Name} are dead letters that name their origin. "
-                    + "Redrive the queue that holds the dead letters, select one origin, or use logctl queues move."
+                    + "Redrive the queue that holds the dead letters, select one origin, or move the messages.",
+                AdminFault.LettersUnnamed
             );
         }
     }
@@ -55,7 +57,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         if (!queue.IsDeclared && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } own)
             return new(own, filter with { Group = group });
         // The topic still has the letters that the queue has finished.
-        _ = await OpenMessages.FindExactAsync(admin, queue, "A redrive");
+        _ = (await OpenMessages.FindAsync(admin, group)).RequireExact(queue.Name, "A redrive");
         return (await admin.Commits.FetchAsync(group)).ToList() is [var (id, start)]
             ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset)) { Queue = group }
             : throw new AdminException($"The queue {queue.Name} has no dead-letter topic, and does not read exactly one partition.");

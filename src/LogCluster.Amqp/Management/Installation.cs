@@ -46,7 +46,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
                     AdmitsGuest = User?.OwnsCluster == true,
                 };
                 await PrepareAsync(import);
-                // Clients can make an entry fail, for instance by declaring its queue anew. That must not keep the node from starting.
+                // Clients can make an entry fail, for instance by replacing its queue. That must not keep the node from starting.
                 isInUse ??= call.Topology.Destinations.Count > 0;
                 await new DefinitionCalls(import, host: null)
                 {

@@ -22,7 +22,7 @@ internal sealed class UserDirectory(ApiCall call)
 {
     private const int SaltBytes = 32;
 
-    /// <summary>The most ACLs or passwords in one request. Each request about ACLs makes the nodes index all of them anew.</summary>
+    /// <summary>The most ACLs or passwords in one request. Each request about ACLs makes the nodes index all of them again.</summary>
     private const int RequestEntriesMax = 1_000;
 
     private (AclImage Of, ILookup<string, Acl> Acls)? _byPrincipal;

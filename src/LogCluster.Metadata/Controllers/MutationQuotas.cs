@@ -24,13 +24,13 @@ public sealed class MutationQuotas(Func<(MetadataImage Image, NodeConfig Config,
     /// <summary>Returns how many partitions a request may create or delete; null for a request without a quota.</summary>
     internal MutationAllowance? Open(MutatingClient? client)
     {
-        var (image, config, nowMs) = present();
+        var (image, config, monotonicMs) = present();
         if (client is null || image.Quotas.For(client.Entity, QuotaKeys.Mutations) is not { } quota)
             return null;
         var windowMs = 1_000.0 * config.ControllerQuotaWindowNum * config.ControllerQuotaWindowSizeSeconds;
-        var account = _accounts.Open(quota, client.Entity, nowMs);
-        account.SetRate(quota.Rate, nowMs);
-        return new(account, nowMs + windowMs, client.Retries);
+        var account = _accounts.Open(quota, client.Entity, monotonicMs);
+        account.SetRate(quota.Rate, monotonicMs);
+        return new(account, monotonicMs + windowMs, client.Retries);
     }
 }
 

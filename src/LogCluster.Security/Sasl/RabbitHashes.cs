@@ -26,7 +26,7 @@ public static class RabbitHashes
     public static string? AlgorithmOf(byte[] hash) =>
         MechanismOf(hash) is { } mechanism ? $"rabbit_password_hashing_sha{8 * mechanism.HashBytes}" : null;
 
-    /// <summary>In hexadecimal. It tells hashes apart, and helps nobody to guess a password.</summary>
+    /// <summary>In hexadecimal. It tells hashes apart, and does not help to guess a password.</summary>
     public static string SaltOf(byte[] hash) => Convert.ToHexStringLower(hash, 0, SaltBytes);
 
     /// <summary>As in RabbitMQ, an empty password fits no hash.</summary>

@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
 using LogCluster.WebConsole.Sessions;
@@ -93,7 +94,7 @@ internal static class QueueApi
     private static Task<View<MessageList>> PeekAsync(Session session, string name, string vhost = "") =>
         session.ViewAsync($"messages {vhost.Length} {vhost} {name}", async admin =>
         {
-            var messages = await OpenMessages.FindAsync(admin, await RequireAsync(admin, name, vhost));
+            var messages = await OpenMessages.FindAsync(admin, (await RequireAsync(admin, name, vhost)).RequireGroup());
             var first = messages.ReadAsync(CancellationToken.None).Take(MessagesMax);
             return new MessageList(
                 await first.Select(record => new MessageRow(record.Partition.Topic, RecordApi.ListedRowOf(record))).ToArrayAsync(),

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
 using LogCluster.Cli.Commands.Common;
@@ -131,7 +132,7 @@ internal static class QueuesCommand
         return command.WithAction(common, async context =>
         {
             print.CheckFormat(context);
-            var messages = await OpenMessages.FindAsync(context.Admin, await named.RequireAsync(context));
+            var messages = await OpenMessages.FindAsync(context.Admin, (await named.RequireAsync(context)).RequireGroup());
             if (!messages.IsExact)
                 CommandContext.Errors.WriteLine("The queue may have finished some of these out of order.");
             using var printer = print.CreatePrinter(context);

@@ -3,7 +3,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Protocol;
 
-namespace LogCluster.Admin.Queues;
+namespace LogCluster.Admin.Consumers;
 
 /// <summary>
 /// The messages of a queue that are ready or unacknowledged at one moment. It reads them from the log, so it takes none away and marks none
@@ -24,19 +24,7 @@ public sealed class OpenMessages
     /// <summary>The offset after the last message, for each partition that has any.</summary>
     internal Dictionary<TopicPartition, long> Ends { get; } = [];
 
-    public static Task<OpenMessages> FindAsync(AdminClient admin, QueueInfo queue) => FindAsync(admin, queue.RequireGroup());
-
-    /// <summary>For work that would repeat finished messages. Throws <see cref="AdminException"/> unless they are known.</summary>
-    /// <param name="work">Begins a sentence.</param>
-    internal static async Task<OpenMessages> FindExactAsync(AdminClient admin, QueueInfo queue, string work) =>
-        await FindAsync(admin, queue) is { IsExact: true } messages
-            ? messages
-            : throw new AdminException(
-                $"The queue {queue.Name} has finished some messages out of order, and does not say which: "
-                    + $"it has priorities, or Apache Kafka or an older node keeps its state. {work} would repeat them."
-            );
-
-    internal static async Task<OpenMessages> FindAsync(AdminClient admin, string group)
+    public static async Task<OpenMessages> FindAsync(AdminClient admin, string group)
     {
         var states = await admin.Commits.OutlineAsync(group);
         var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys));
@@ -54,6 +42,16 @@ public sealed class OpenMessages
 
         return found;
     }
+
+    /// <summary>For work that would repeat finished messages. Throws <see cref="AdminException"/> unless they are known.</summary>
+    /// <param name="work">Begins a sentence.</param>
+    internal OpenMessages RequireExact(string queue, string work) =>
+        IsExact
+            ? this
+            : throw new AdminException(
+                $"The queue {queue} has finished some messages out of order, and does not say which: "
+                    + $"it has priorities, or Apache Kafka or an older node keeps its state. {work} would repeat them."
+            );
 
     /// <summary>False for a record that the queue is known to have finished.</summary>
     internal bool Includes(ConsumedRecord record) =>
