@@ -127,7 +127,8 @@ internal static class TieringSuite
         producer.Stop();
         Console.WriteLine(
             $"| a producer's 99 % beside that reader, to its own | 1.2 | {producer.Latencies.At(0.99) / alone.At(0.99):F1}: "
-                + $"{producer.Latencies.At(0.99):F1} and {alone.At(0.99):F1} ms. The machine delays its thread by {producer.Delays.At(0.99):F1} ms |"
+                + $"{producer.Latencies.At(0.99):F1} and {alone.At(0.99):F1} ms. "
+                + $"The machine delays its thread by {producer.Delays.At(0.99):F1} ms |"
         );
     }
 
@@ -169,8 +170,7 @@ internal static class TieringSuite
             () => admin.GetMetadata(NumberedLog.Topic, Wait.Patience).Topics[0].Partitions[0].InSyncReplicas.Length == 2,
             patience: Wait.LongPatience
         );
-        Console.WriteLine(
-            $"| a new replica in sync | 10 s | {clock.Elapsed.TotalSeconds:F1} s, for {added.BytesOf($"{NumberedLog.Topic}-0") / 1e6:F0} MB |"
-        );
+        var megabytes = added.BytesOf($"{NumberedLog.Topic}-0") / 1e6;
+        Console.WriteLine($"| a new replica in sync | 10 s | {clock.Elapsed.TotalSeconds:F1} s, for {megabytes:F0} MB |");
     }
 }

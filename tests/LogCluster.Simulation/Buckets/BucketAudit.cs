@@ -3,8 +3,8 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Buckets;
 
 /// <summary>
-/// After the repair the disks must give up their sealed segments, and the bucket must lose what nobody can read: the objects of deleted
-/// topics, those of copies that never finished, and unfinished puts.
+/// After the repair the disks must give up their sealed segments, and the bucket must keep no leftovers. Those are the objects of deleted
+/// topics, the objects of copies that never finished, and unfinished puts.
 /// </summary>
 internal static class BucketAudit
 {
@@ -31,7 +31,8 @@ internal static class BucketAudit
             )
             .Select(replica =>
                 $"node {replica.Node} still has {replica.Log.Partition} from offset {replica.Log.LocalStartOffset}; "
-                + $"the bucket has it up to {replica.Log.Tier.CopiedEndOffset}, and its active segment begins at {replica.Log.View.ActiveBaseOffset}"
+                + $"the bucket has it up to {replica.Log.Tier.CopiedEndOffset}, "
+                + $"and its active segment begins at {replica.Log.View.ActiveBaseOffset}"
             )
             .FirstOrDefault();
 
