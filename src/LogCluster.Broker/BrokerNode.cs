@@ -265,7 +265,8 @@ public sealed class BrokerNode(
         _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
-        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController)).RefuseOrRestore();
+        var hasCopyId = config.RemoteLogStorageCopyId is { Length: > 0 };
+        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController), hasCopyId).RefuseOrRestore();
         tiered.Mark();
         var replicas = _replicas = new NodeReplicas(
             runtime,

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Quorum;
@@ -21,7 +22,8 @@ namespace LogCluster.Broker;
 /// those of its controllers are all new. It refuses to start, or is restored as a cluster of its own.
 /// </summary>
 /// <param name="source"><see cref="RestoreKey"/>; <see cref="NodeId.None"/> if it is not set.</param>
-internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source)
+/// <param name="hasCopyId">The node's file has <see cref="MetadataImageRecords.CopyIdKey"/>.</param>
+internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source, bool hasCopyId)
 {
     public const string RestoreKey = "logcluster.restore.from.controller";
 
@@ -38,6 +40,8 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     /// </summary>
     public void RefuseOrRestore()
     {
+        if (source != NodeId.None && settings is { Bucket: not null, Quorum.BootstrapServers.Count: 0 } && !hasCopyId)
+            throw CannotProtectBucket();
         if (settings.Quorum.IsAlone)
             return;
         var former = KnownAddresses.Read(_disk, settings.DataDirectory);
@@ -79,6 +83,12 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         var snapshots = SnapshotStore.Open(_disk, _directory, new QuorumRecords());
         return StoppedMetadata.Read(log, snapshots).Brokers.Keys.Any(broker => broker != settings.Self);
     }
+
+    private static InvalidDataException CannotProtectBucket() =>
+        new(
+            $"{RestoreKey} needs controller.quorum.bootstrap.servers, so this node would delete objects of the original in the bucket. "
+                + $"If it is a copy, set {MetadataImageRecords.CopyIdKey} to any name. Otherwise remove {RestoreKey}."
+        );
 
     private static InvalidDataException StillNamesOriginal() =>
         new(
@@ -132,9 +142,10 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
                 || !new KnownAddresses(own, AddressesOf(voters)).HasNothingInCommonWith(_configured)
             )
                 return null;
-            // A cluster of one node knows no other node.
-            var nodes = voters.Keys.Select(voter => voter.Id).Concat(StoppedMetadata.Read(log, snapshots).Brokers.Keys);
-            return nodes.All(node => node == settings.Self) ? null : voters;
+            // A cluster of one node knows no other node, so its copy can do harm only in a bucket.
+            var image = StoppedMetadata.Read(log, snapshots);
+            var isOnlyNode = voters.Keys.Select(voter => voter.Id).Concat(image.Brokers.Keys).All(node => node == settings.Self);
+            return isOnlyNode && (hasCopyId || !image.Configs.Values.Any(TopicConfigs.IsTiered)) ? null : voters;
         }
         catch (InvalidDataException) when (former is null)
         {

@@ -54,9 +54,11 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             var values = new SortedDictionary<string, string>(StringComparer.Ordinal);
             foreach (var config in requested.Configs)
                 values[config.Name] = config.Value!;
+            var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
+            TieredTopics.KeepCopyId(image.ConfigsOf(resource), values);
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
-                : Change(new ConfigResource(requested.ResourceType, requested.ResourceName), values, named: [], isIncremental: false);
+                : Change(resource, values, named: [], isIncremental: false);
             response.Responses.Add(
                 new()
                 {

@@ -16,23 +16,37 @@ public static class TieredTopics
     public static IReadOnlyList<(string Key, string Value)> MetadataSettings { get; } =
     [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
 
-    /// <summary>INVALID_CONFIG for a topic of the cluster in the bucket, and for a retention on <see cref="MetadataTopic"/>.</summary>
+    /// <summary>
+    /// INVALID_CONFIG for a topic of the cluster in the bucket, and for settings that shorten <see cref="MetadataTopic"/>.
+    /// </summary>
     internal static Fault? FaultOfChange(string topic, IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
     {
         if (TopicConfigs.IsTiered(values) && (topic == MetadataTopic || TopicImage.IsNameOfInternal(topic)))
             return new(ErrorCode.InvalidConfig, $"{topic} cannot have remote.storage.enable, because the brokers need it on their disks.");
-        if (topic != MetadataTopic || old.Count == 0)
+        if (topic != MetadataTopic)
             return null;
 
-        // Kafka may compact it (KIP-1266).
-        foreach (var (key, required) in MetadataSettings.Where(setting => setting.Key != "cleanup.policy"))
+        // Brokers of Kafka create it with settings of their own. A client that only asks for it would give it the defaults.
+        if (old.Count == 0 && values.ContainsKey("retention.ms"))
+            return null;
+        foreach (var (key, required) in MetadataSettings)
         {
             var value = values.GetValueOrDefault(key);
-            if (value?.Trim() != required && value != old.GetValueOrDefault(key))
+            if (value?.Trim() != required && (old.Count == 0 || value != old.GetValueOrDefault(key)))
                 return new(ErrorCode.InvalidConfig, $"{topic} must have {key}={required}, or the records in the bucket cannot be found.");
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// AlterConfigs removes all keys that it does not name. But the copy id stays, or a restored cluster would delete the objects of its
+    /// source.
+    /// </summary>
+    internal static void KeepCopyId(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
+    {
+        if (old.TryGetValue(MetadataImageRecords.CopyIdKey, out var id))
+            values.TryAdd(MetadataImageRecords.CopyIdKey, id);
     }
 
     /// <summary>POLICY_VIOLATION for <see cref="MetadataTopic"/> while a topic is tiered.</summary>

@@ -10,6 +10,9 @@ namespace LogCluster.Metadata.Images;
 /// </summary>
 public static class MetadataImageRecords
 {
+    /// <summary>The setting that marks a cluster as a copy of another one with the same bucket.</summary>
+    public const string CopyIdKey = "logcluster.remote.log.storage.copy.id";
+
     private const long ProducerIdLeap = 1_000_000_000_000;
 
     /// <summary>Creates the records lazily, because an image may be of any size.</summary>
@@ -100,7 +103,7 @@ public static class MetadataImageRecords
                 new ConfigRecord
                 {
                     ResourceType = ConfigResource.BrokerType,
-                    Name = "logcluster.remote.log.storage.copy.id",
+                    Name = CopyIdKey,
                     Value = $"{copyId}",
                 }
             );

@@ -22,6 +22,9 @@ public static class TopicSettings
         // A new default of the brokers may say "compact". That must not cut a topic off from its segments in the bucket.
         var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
         var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
+
+        // Without its records the segments in the bucket cannot be found. Ours have no keys, so a compacted one refuses them.
+        var listsSegments = named.Name == TieredTopics.MetadataTopic;
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -32,14 +35,14 @@ public static class TopicSettings
             IndexIntervalBytes = topic.IndexIntervalBytes,
             RetentionMs = topic.RetentionMs,
             RetentionBytes = topic.RetentionBytes,
-            DeletesByRetention = exchange is null && topic.HasPolicy("delete"),
-            Compacts = compacts,
+            DeletesByRetention = exchange is null && !listsSegments && topic.HasPolicy("delete"),
+            Compacts = compacts && !listsSegments,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
             MinCompactionLagMs = topic.MinCompactionLagMs,
             MaxCompactionLagMs = topic.MaxCompactionLagMs,
             DeleteRetentionMs = topic.DeleteRetentionMs,
             // Segments leave the disks once that topic has the record of their copy, so a power loss must not take it.
-            FlushMessages = named.Name == TieredTopics.MetadataTopic ? 1 : topic.FlushMessages,
+            FlushMessages = listsSegments ? 1 : topic.FlushMessages,
             FlushMs = topic.FlushMs,
             FlushesInGroups = topic.FlushPolicy == "group",
             FileDeleteDelayMs = topic.FileDeleteDelayMs,

@@ -19,8 +19,8 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
     private const int IndexesBytesMax = 128 << 20;
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly Pacer _copying = new(time);
-    private readonly Pacer _reading = new(time);
+    private readonly Pacer _copying = new(() => config.Current.RemoteLogManagerCopyMaxBytesPerSecond, time);
+    private readonly Pacer _reading = new(() => config.Current.RemoteLogManagerFetchMaxBytesPerSecond, time);
 
     public BucketSettings Settings => settings;
 
@@ -36,7 +36,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
                 async next =>
                 {
                     deadline.CancelAfter(Timeout.InfiniteTimeSpan);
-                    await _copying.PayAsync(next.Length, config.Current.RemoteLogManagerCopyMaxBytesPerSecond, deadline.Token);
+                    await _copying.PayAsync(next.Length, deadline.Token);
                     deadline.CancelAfter(StallMax);
                     content(next);
                     Metrics?.OnTransferred(BucketOperation.Copy, next.Length);
@@ -49,6 +49,17 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         {
             bytes[..next.Length].CopyTo(next);
             bytes = bytes[next.Length..];
+        });
+
+    /// <summary>
+    /// Reads a small object back. Any web server may say yes to a put, and credentials that allow no reads would hide all that is copied.
+    /// </summary>
+    public Task ConfirmAsync(RemoteSegment segment, string ending, byte[] expected) => CallAsync(BucketOperation.Copy, async deadline =>
+        {
+            var found = new byte[expected.Length];
+            var count = await store.ReadAsync(Keys.Of(segment, ending), 0, found, deadline.Token);
+            if (!found.AsSpan(0, count).SequenceEqual(expected))
+                throw new IOException($"{settings} does not return the object that it has just taken");
         });
 
     /// <summary>Deletes the objects of a segment and the remains of their puts, unless this cluster has only inherited them.</summary>
@@ -124,7 +135,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         {
             count = await store.ReadAsync(Keys.Of(segment, ending), position, destination, deadline.Token);
             Metrics?.OnTransferred(BucketOperation.Read, count);
-            await _reading.PayAsync(count, config.Current.RemoteLogManagerFetchMaxBytesPerSecond, _stop.Token);
+            await _reading.PayAsync(count, _stop.Token);
         });
         return count;
     }
@@ -156,23 +167,28 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
 
     public void Dispose() => _stop.Cancel();
 
-    /// <summary>Spaces transfers, so that each waits for the time that those before it have taken at the rate.</summary>
-    private sealed class Pacer(TimeProvider time)
+    /// <summary>
+    /// Spaces transfers, so that each waits for the time that those before it have taken at the rate. A new rate ends those waits.
+    /// </summary>
+    private sealed class Pacer(Func<long> bytesPerSecond, TimeProvider time)
     {
-        private readonly Lock _lock = new();
-        private double _freeAtMs;
+        private const int CheckIntervalMs = 1_000;
 
-        public Task PayAsync(int bytes, long bytesPerSecond, CancellationToken cancellation)
+        private readonly Lock _lock = new();
+        private (long Rate, double FreeAtMs) _last;
+
+        public async Task PayAsync(int bytes, CancellationToken cancellation)
         {
+            var rate = bytesPerSecond();
+            double dueMs;
             lock (_lock)
             {
-                var monotonicMs = time.MonotonicMs();
-                var waitMs = Math.Max(0, _freeAtMs - monotonicMs);
-                _freeAtMs = monotonicMs + waitMs + (bytes * 1000.0 / bytesPerSecond);
-                return waitMs < 1
-                    ? Task.CompletedTask
-                    : Task.Delay(TimeSpan.FromMilliseconds(Math.Min(waitMs, int.MaxValue)), time, cancellation);
+                dueMs = Math.Max(time.MonotonicMs(), _last.Rate == rate ? _last.FreeAtMs : double.MinValue);
+                _last = (rate, dueMs + (bytes * 1000.0 / rate));
             }
+
+            while (dueMs - time.MonotonicMs() is >= 1 and var waitMs && bytesPerSecond() == rate)
+                await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(waitMs, CheckIntervalMs)), time, cancellation);
         }
     }
 }

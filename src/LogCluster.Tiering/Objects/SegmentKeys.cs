@@ -18,18 +18,33 @@ public sealed class SegmentKeys(string prefix, string? copyId)
     private const int PrefixTag = 1;
     private const int NameTag = 2;
 
+    /// <summary>With its id a longer name has more than 255 characters, which neither a directory nor MinIO takes.</summary>
+    private const int TopicLengthMax = 232;
+    private const int ShortTopicLength = 32;
+
     private string? CopyPrefix => string.IsNullOrEmpty(copyId) ? null : $"{prefix}copy-{copyId}/";
 
-    /// <summary>The custom metadata of a new segment.</summary>
-    public byte[]? NewCustomMetadata()
+    /// <summary>The custom metadata of a new segment; null if its keys are the usual ones.</summary>
+    public byte[]? NewCustomMetadata(RemoteSegment segment)
     {
-        if (CopyPrefix is not { } own)
+        var topic = segment.Partition.Topic;
+        List<(int Tag, string? Value)> fields =
+        [
+            (PrefixTag, CopyPrefix),
+            (NameTag, topic.Length > TopicLengthMax ? NameOf(segment, topic[..ShortTopicLength]) : null),
+        ];
+        fields.RemoveAll(field => field.Value is null);
+        if (fields is [])
             return null;
         using var writer = new WireWriter();
-        writer.WriteUnsignedVarint(1);
-        var start = writer.BeginTag(PrefixTag);
-        writer.WriteCompactString(own);
-        writer.EndTag(start);
+        writer.WriteUnsignedVarint((uint)fields.Count);
+        foreach (var (tag, value) in fields)
+        {
+            var start = writer.BeginTag(tag);
+            writer.WriteCompactString(value!);
+            writer.EndTag(start);
+        }
+
         return writer.WrittenSpan.ToArray();
     }
 
@@ -37,14 +52,13 @@ public sealed class SegmentKeys(string prefix, string? copyId)
     public bool IsOwn(RemoteSegment segment) =>
         CopyPrefix is null || FieldOf(segment, PrefixTag)?.EndsWith($"copy-{copyId}/", StringComparison.Ordinal) == true;
 
-    public string Of(RemoteSegment segment, string ending)
+    public string Of(RemoteSegment segment, string ending) =>
+        (FieldOf(segment, PrefixTag) ?? prefix) + (FieldOf(segment, NameTag) ?? NameOf(segment, segment.Partition.Topic)) + ending;
+
+    private static string NameOf(RemoteSegment segment, string topic)
     {
-        var (topic, id) = segment.Partition;
-        var name = string.Create(
-            CultureInfo.InvariantCulture,
-            $"{topic}-{id.TopicId}/{id.Partition}/{segment.StartOffset:D20}-{segment.Id}"
-        );
-        return (FieldOf(segment, PrefixTag) ?? prefix) + (FieldOf(segment, NameTag) ?? name) + ending;
+        var id = segment.Partition.Id;
+        return string.Create(CultureInfo.InvariantCulture, $"{topic}-{id.TopicId}/{id.Partition}/{segment.StartOffset:D20}-{segment.Id}");
     }
 
     private static string? FieldOf(RemoteSegment segment, int tag)

@@ -24,6 +24,9 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
 
     private const int OutlinePiece = -1;
 
+    /// <summary>With two downloads ahead of a reader, one of them flows while the other waits for its first byte.</summary>
+    private const int PrefetchCount = 2;
+
     /// <summary>What a read returns for a download that is not here.</summary>
     public static ReadResult ResultOf(in Lookup missing) =>
         missing.Fault switch
@@ -42,8 +45,8 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     /// <summary>
-    /// Reads from one piece, and prefetches the next. A result without batches has the end of the extent as its next offset if there are
-    /// no more in it. It lists no aborted transactions, but an empty list says that none of its batches is in a transaction.
+    /// Reads from one piece, and prefetches the next ones. A result without batches has the end of the extent as its next offset if there
+    /// are no more in it. It lists no aborted transactions, but an empty list says that none of its batches is in a transaction.
     /// </summary>
     /// <param name="next">The segment that follows; null if the disk does.</param>
     public ReadResult Read(Extent extent, RemoteSegment? next, in LogRead read)
@@ -73,9 +76,9 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
 
     private void Prefetch(RemoteSegment segment, SegmentOutline outline, int index, RemoteSegment? next, Principal? user)
     {
-        if (index < outline.PieceCount)
-            cache.Find(PieceOf(segment, outline, index), user, isPrefetch: true);
-        else if (next is not null)
+        for (var ahead = index; ahead < Math.Min(index + PrefetchCount, outline.PieceCount); ahead++)
+            cache.Find(PieceOf(segment, outline, ahead), user, isPrefetch: true);
+        if (index + PrefetchCount > outline.PieceCount && next is not null)
             cache.Find(OutlineOf(next), user, isPrefetch: true);
     }
 

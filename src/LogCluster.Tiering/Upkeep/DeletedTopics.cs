@@ -17,7 +17,7 @@ internal sealed class DeletedTopics(TieringServices services)
     private readonly Lock _lock = new();
 
     /// <summary>The deletions that this node has seen, and not recorded yet.</summary>
-    private readonly List<RemotePartition> _notes = [];
+    private readonly List<Deletion> _notes = [];
 
     /// <summary>The sweep under way; it never fails.</summary>
     public Task Sweep { get; private set; } = Task.CompletedTask;
@@ -33,7 +33,7 @@ internal sealed class DeletedTopics(TieringServices services)
 
     /// <summary>Notes the partitions that this node had a replica of, or the records for. Some of those brokers will be up.</summary>
     /// <param name="catalog"><c>__remote_log_metadata</c>; without it there are no segments.</param>
-    public void Note(TopicImage deleted, TopicImage? catalog)
+    public void Note(TopicImage deleted, bool wasTiered, TopicImage? catalog)
     {
         if (catalog is null)
             return;
@@ -44,7 +44,7 @@ internal sealed class DeletedTopics(TieringServices services)
             if (!placed.Replicas.Contains(services.Self) && shard.Leader != services.Self)
                 continue;
             lock (_lock)
-                _notes.Add(new(deleted.Name, id));
+                _notes.Add(new(new(deleted.Name, id), wasTiered));
         }
     }
 
@@ -69,11 +69,13 @@ internal sealed class DeletedTopics(TieringServices services)
         RemotePartition? current = null;
         try
         {
-            while ((current = FirstNote()) is not null)
+            while (FirstNote() is { } note)
             {
-                await _transfers.MarkDeletedAsync(current);
+                current = note.WasTiered ? note.Partition : null;
+                await _transfers.MarkDeletedAsync(note.Partition, note.WasTiered);
+                current = null;
                 lock (_lock)
-                    _notes.Remove(current);
+                    _notes.Remove(note);
             }
 
             foreach (var (index, _) in catalog.Partitions.Where(shard => shard.Value.Leader == services.Self))
@@ -100,9 +102,11 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    private RemotePartition? FirstNote()
+    private Deletion? FirstNote()
     {
         lock (_lock)
             return _notes.FirstOrDefault();
     }
+
+    private sealed record Deletion(RemotePartition Partition, bool WasTiered);
 }

@@ -20,8 +20,8 @@ namespace LogCluster.Tiering.Upkeep;
 /// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierUpkeep"/>.</item>
 /// <item>It starts the next copy or deletion of each partition that it leads, a few at a time, beside the loop.</item>
 /// </list>
-/// While copies fail, it tries only one at a time, with growing pauses: each try leaves a record that stays for good. Started and stopped
-/// once; <see cref="Apply"/> and <see cref="Led"/> are for any thread.
+/// Partitions whose last copy has failed try one at a time, with growing pauses, because each try leaves a record that stays for good. The
+/// others go on. Started and stopped once; <see cref="Apply"/> and <see cref="Led"/> are for any thread.
 /// </summary>
 public sealed class RemoteLogManager(TieringServices services, PartitionTable partitions, LiveConfig config, NodeRuntime runtime)
 {
@@ -57,11 +57,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         foreach (var gone in touched.Where(id => image.FindTopic(id) is null).Select(_image.FindTopic).OfType<TopicImage>())
-        {
-            if (MayHaveSegments(_image, gone.Name))
-                _deleted.Note(gone, _image.FindTopic(TieredTopics.MetadataTopic));
-        }
-
+            _deleted.Note(gone, MayHaveSegments(_image, gone.Name), _image.FindTopic(TieredTopics.MetadataTopic));
         _image = image;
         if (touched.Count > 0)
             Wake();
@@ -119,7 +115,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         _logs =
         [
             .. byTopic
-                .Where(topic => MayHaveSegments(image, topic.Key))
+                .Where(topic => MayHaveSegments(image, topic.Key) || topic.Any(known.ContainsKey))
                 .SelectMany(topic => topic, (_, replica) => known.GetValueOrDefault(replica) ?? Attach(replica)),
         ];
     }
@@ -185,9 +181,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private void StartTransfers()
     {
-        var (failureCount, copyAtMs) = _failures;
-        var room =
-            (failureCount > 0 ? 1 : config.Current.RemoteLogManagerCopierThreadPoolSize) - _logs.Count(log => !log.Transfer.IsCompleted);
+        var room = config.Current.RemoteLogManagerCopierThreadPoolSize - _logs.Count(log => !log.Transfer.IsCompleted);
         var idle = _logs.Where(log =>
             log is { Transfer.IsCompleted: true, HasTransferred: false }
             && log.Remote.Replica.CanAppend
@@ -196,7 +190,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         foreach (var log in idle.OrderBy(log => log.TransferredMs))
         {
             var monotonicMs = MonotonicMs;
-            var mayCopy = monotonicMs >= Math.Max(copyAtMs, log.RetryAt.CopyMs);
+            var mayCopy = monotonicMs >= log.RetryAt.CopyMs && (!log.HasCopyFailed || MayRetry(monotonicMs));
             if (room <= 0 || _wakes.IsClosed)
                 break;
             if (mayCopy && log.AwaitsCopy && HasCopyDue(log.Remote.Replica))
@@ -210,6 +204,10 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
     }
 
+    private bool MayRetry(long monotonicMs) =>
+        _failures is var (count, retryAtMs)
+        && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.HasCopyFailed && !log.Transfer.IsCompleted)));
+
     private bool HasCopyDue(Partition replica) =>
         replica.Log.Tier.HasCopyDue(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
 
@@ -222,7 +220,9 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         try
         {
             await _transfers.CopyAsync(log.Remote.Name, copy, id, () => replica.CanAppend && replica.Leadership.Epoch == epoch);
-            _failures = new(0, 0);
+            if (log.HasCopyFailed)
+                _failures = new(0, 0);
+            log.HasCopyFailed = false;
         }
         catch (IOException) when (copy.DamagedOffset is { } offset)
         {
@@ -232,6 +232,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
         catch (IOException) when (replica.CanAppend && replica.Leadership.Epoch == epoch)
         {
+            log.HasCopyFailed = true;
             var count = _failures.Count;
             _failures = new(count + 1, MonotonicMs + Math.Min(PauseMsMin << Math.Min(count, 10), Math.Min(IntervalMs, PauseMsMax)));
             throw;
@@ -283,6 +284,6 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         Wake();
     }
 
-    /// <summary>The number of copies that have failed since the last success, and when the next one may begin.</summary>
+    /// <summary>The number of copies that have failed since the last retry that succeeded, and when the next one may begin.</summary>
     private sealed record CopyFailures(int Count, long RetryAtMs);
 }

@@ -22,7 +22,8 @@ internal sealed class SegmentTransfers(TieringServices services)
     public async Task CopyAsync(RemotePartition partition, SegmentCopy copy, Uuid id, Func<bool> isLeading)
     {
         var startedAt = services.Time.GetTimestamp();
-        var segment = Describe(partition, copy, id);
+        var described = Describe(partition, copy, id);
+        var segment = described with { CustomMetadata = services.Bucket.Keys.NewCustomMetadata(described) };
         await WriteAsync(segment, RemoteRecords.OfStart(segment, services.Self));
         await services.Bucket.PutAsync(segment, SegmentKeys.Log, copy.SizeBytes, next =>
         {
@@ -43,6 +44,7 @@ internal sealed class SegmentTransfers(TieringServices services)
         var manifest = SegmentManifest.Write(segment, services.Self, indexes, services.Bucket.Settings.PlugInChunkSize);
         await services.Bucket.PutAsync(segment, SegmentKeys.Indexes, joined);
         await services.Bucket.PutAsync(segment, SegmentKeys.Manifest, manifest);
+        await services.Bucket.ConfirmAsync(segment, SegmentKeys.Manifest, manifest);
         var finished = segment with
         {
             State = SegmentState.CopyFinished,
@@ -76,7 +78,6 @@ internal sealed class SegmentTransfers(TieringServices services)
             {
                 EventMs = WallClockMs,
                 MayHaveAborts = copy.Aborted.Count > 0,
-                CustomMetadata = services.Bucket.Keys.NewCustomMetadata(),
             };
     }
 
@@ -105,9 +106,13 @@ internal sealed class SegmentTransfers(TieringServices services)
     }
 
     /// <summary>Records that the topic of a partition is gone, so that its segments are deleted whatever happens to this node.</summary>
-    public async Task MarkDeletedAsync(RemotePartition partition)
+    /// <param name="wasTiered">
+    /// A copy may have been about to start. Other partitions need a record only if they still have segments.
+    /// </param>
+    public async Task MarkDeletedAsync(RemotePartition partition, bool wasTiered)
     {
-        if (!(await services.Catalog.RefreshAsync(partition.Id)).IsTopicDeleted)
+        var known = await services.Catalog.RefreshAsync(partition.Id);
+        if (!known.IsTopicDeleted && (wasTiered || !known.ById.IsEmpty))
             await services.Catalog.WriteAsync(
                 partition.Id,
                 RemoteRecords.OfTopicDeletion(partition, services.Self, WallClockMs),

@@ -44,6 +44,9 @@ internal sealed class TierUpkeep(RemoteLog remote)
         set => _hasTransferred = value;
     }
 
+    /// <summary>The bucket has not taken its last copy.</summary>
+    public bool HasCopyFailed { get; set; }
+
     /// <summary>When its last transfer began, so that the partitions take turns.</summary>
     public long TransferredMs { get; set; }
 
@@ -89,7 +92,14 @@ internal sealed class TierUpkeep(RemoteLog remote)
             remote.ChainOf(snapshot.Epochs)?.FindEarlierEpochs(snapshot.View.LogStartOffset, snapshot.View.LocalStartOffset)
             is [_, ..] earlier
         )
+        {
             Log.Tier.RestoreEpochs(snapshot, earlier);
+        }
+        else if (snapshot.Epochs is [var first, ..] && first.StartOffset > snapshot.View.LocalStartOffset)
+        {
+            // Compaction has removed the first batches. The gap needs an epoch too, or no copy of that segment would count.
+            Log.Tier.RestoreEpochs(snapshot, [first with { StartOffset = snapshot.View.LocalStartOffset }]);
+        }
     }
 
     private void Lead(SegmentChain chain, LogView view, long wallClockMs)

@@ -75,13 +75,17 @@ public sealed class TieredStatusTests
             await cluster.FillAsync(0, 22);
             await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 20);
             target = DirectoryOf(cluster) == "/b" ? "/data" : "/b";
+            var readCount = cluster.Bucket.ReadCount;
             var move = new AlterReplicaLogDirsRequest
             {
                 Dirs = [new() { Path = target, Topics = [new() { Name = Name, Partitions = [0] }] }],
             };
             Assert.Equal(ErrorCode.None, (await connection.CallAsync(move, version: 2)).Results[0].Partitions[0].ErrorCode);
             await cluster.UntilAsync(() => DirectoryOf(cluster) == target);
-            Assert.Equal((0, 20, 0), (cluster.LogOf(1).LogStartOffset, cluster.LogOf(1).LocalStartOffset, cluster.Bucket.ReadCount));
+            Assert.Equal(
+                (0, 20, readCount),
+                (cluster.LogOf(1).LogStartOffset, cluster.LogOf(1).LocalStartOffset, cluster.Bucket.ReadCount)
+            );
 
             await cluster.FillAsync(22, 40);
             await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 36);
