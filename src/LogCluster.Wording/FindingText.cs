@@ -114,6 +114,8 @@ public static class FindingText
                 $"LogCluster does not support {f.Name} {f.Level}: change the level, or copy the cluster with MirrorMaker",
             Finding.NeedsJava f => $"{f.Key}={f.Value} needs Java, so LogCluster cannot run it",
             Finding.Tiered f => $"the tiered storage {f.Reason}, which LogCluster cannot read",
+            Finding.PlugInMissing => "Kafka would not see the records in the bucket. Before you go back, give each broker Aiven's plug-in, "
+                + "with rsm.config keys for the same bucket and prefix",
             Finding.RollPauses f => "while a node restarts, "
                 + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
                 + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),

@@ -97,6 +97,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
                 PartitionBytesMax = 1 << 20,
                 MaxWaitMs = 0,
                 IsCommittedOnly = stableEnds is not null,
+                // A lag without its age is better than none.
+                SkipsFailedStorage = stableEnds is null,
             }
         );
         var wanted = new Dictionary<TopicPartition, Queue<long>>();

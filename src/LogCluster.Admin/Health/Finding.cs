@@ -150,6 +150,9 @@ public abstract record Finding
     /// <param name="Reason">What the tiered storage is or has, as the middle of a sentence.</param>
     public sealed record Tiered(string Reason) : Finding;
 
+    /// <summary>Some topic is tiered, but a broker has no plug-in by which Kafka would reach the bucket.</summary>
+    public sealed record PlugInMissing : Finding;
+
     public sealed record RollPauses(IReadOnlyList<string> Topics, int Voters) : Finding;
 
     public sealed record OwnSetting(ResourceName Resource, string Key) : Finding;

@@ -12,6 +12,7 @@ public static class MigrationCheck
     private const string AmqpTopology = "__amqp_topology";
     private const string ShareStates = "__share_group_state";
     private const string AmqpQueueKey = "amqp.queue.id";
+    private const string PlugInKey = "remote.log.storage.manager.class.name";
 
     private static readonly string[] OwnGroupKeys =
     [
@@ -109,6 +110,22 @@ public static class MigrationCheck
         return (new Finding.RollPauses([.. paused.Select(topic => topic.Name)], quorum.Partition.CurrentVoters.Count), []);
     }
 
+    /// <summary>Kafka ignores our address of the bucket, and would serve only what is on the disks.</summary>
+    private static async Task<bool> LacksPlugInAsync(AdminClient admin, ClusterMetadata metadata)
+    {
+        var switches = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "remote.storage.enable");
+        if (!switches.Any(config => bool.TryParse(config.Value, out var isOn) && isOn))
+            return false;
+        foreach (var id in metadata.Brokers.Values.Select(broker => broker.Id))
+        {
+            var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.ConnectAsync(id), ResourceName.Broker(id), [PlugInKey]);
+            if (!configs.Any(config => config.Value is { Length: > 0 }))
+                return true;
+        }
+
+        return false;
+    }
+
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
     {
         var settings = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy", AmqpQueueKey);
@@ -126,6 +143,8 @@ public static class MigrationCheck
             );
         }
 
+        if (await LacksPlugInAsync(admin, metadata))
+            found.Add(new Finding.PlugInMissing());
         var client = new ExchangeClient(admin);
         var exchanges = await client.FindAsync();
         foreach (var exchange in exchanges)

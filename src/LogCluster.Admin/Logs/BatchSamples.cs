@@ -22,7 +22,13 @@ public sealed class BatchSamples(Cluster cluster)
         await cluster.Leaders.ForEachAsync([.. positions.Keys.Order()], async (leader, partitions) =>
         {
             var topics = RecordFetcher.TopicsOf(partitions, positions, Math.Min(SampleBytesMax, ResponseBytesMax / partitions.Count));
-            using var response = await leader.SendAsync(new FetchRequest { MaxBytes = ResponseBytesMax, Topics = topics }, VersionMax);
+            var request = new FetchRequest
+            {
+                MaxBytes = ResponseBytesMax,
+                Topics = topics,
+                WantsBucketErrors = true,
+            };
+            using var response = await leader.SendAsync(request, VersionMax);
             var retries = new List<(TopicPartition, ErrorCode)>();
             foreach (var topic in response.Body.Responses)
             {

@@ -119,7 +119,9 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                 foreach (var partition in topic.Partitions)
                 {
                     var id = new TopicPartition(topic.Topic, partition.PartitionIndex);
-                    if (partition.ErrorCode.IsRetriable() && partition.ErrorCode != ErrorCode.CorruptMessage)
+                    if (partition.ErrorCode == ErrorCode.KafkaStorageError && settings.SkipsFailedStorage)
+                        Ends[id] = Positions[id];
+                    else if (partition.ErrorCode.IsRetriable() && partition.ErrorCode != ErrorCode.CorruptMessage)
                         retries.Add((id, partition.ErrorCode));
                     else if (partition.ErrorCode == ErrorCode.OffsetOutOfRange)
                         throw new AdminException(
@@ -226,6 +228,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         {
             MaxWaitMs = settings.MaxWaitMs,
             MinBytes = 1,
+            WantsBucketErrors = true,
             MaxBytes = cluster.Throttle is null ? settings.ResponseBytesMax : ReadThrottle.ResponseBytesMax,
             IsolationLevel = (sbyte)(settings.IsCommittedOnly ? 1 : 0),
             Topics = TopicsOf(partitions, Positions, settings.PartitionBytesMax),
@@ -272,6 +275,9 @@ public sealed record FetchSettings
 
     /// <summary>Reads from this broker, also if it only follows; null to read from the leaders.</summary>
     public NodeId? Replica { get; init; }
+
+    /// <summary>Ends a partition whose disk or bucket fails, instead of waiting for that.</summary>
+    public bool SkipsFailedStorage { get; init; }
 
     /// <summary>Omits records of open and aborted transactions.</summary>
     public bool IsCommittedOnly { get; init; }

@@ -80,6 +80,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
             MayReadFromFollower = context.Version >= FollowerReadVersion,
             LacksBudget = !context.TryBudgetWait(),
             Rack = request.RackId,
+            WantsBucketErrors = request.WantsBucketErrors,
             UsesTopicIds = context.Version >= TopicIdVersion,
         };
     }

@@ -115,8 +115,9 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             client.Caller.Principal
         );
 
-        // The consumer gets no records yet, and no error: it asks for the same offset again.
-        if (read.IsPending)
+        // The consumer gets no records yet, and no error: it asks for the same offset again. That also holds while the bucket fails,
+        // because one error makes kafkajs drop the records of all other partitions.
+        if (read.IsPending || (read is { IsRemote: true, Error: ErrorCode.KafkaStorageError } && !options.WantsBucketErrors))
             return read with { Error = ErrorCode.None };
         if (read.Error != ErrorCode.OffsetOutOfRange || target.FetchOffset < partition.Log.LogStartOffset)
             return read;

@@ -151,6 +151,9 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
 
     public string Rack { get; init; } = "";
 
+    /// <summary>The consumer is a tool, which must not wait without end for a bucket that fails.</summary>
+    public bool WantsBucketErrors { get; init; }
+
     public bool UsesTopicIds { get; init; }
 
     /// <summary>The next fetch has the same targets, so those that were read to their end can rest (KIP-227).</summary>

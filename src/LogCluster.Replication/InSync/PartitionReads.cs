@@ -44,12 +44,12 @@ public sealed class PartitionReads
         try
         {
             var read = Log.ReadForConsumer(offset, bytesMax, end, minOneBatch, readCommitted, user);
-            if (read.Error != ErrorCode.None && !read.IsPending)
-                return read.IsRemote ? PartitionRead.Failed(read.Error) with { IsRemote = true } : Fail(read, offset);
+            if (read.Error != ErrorCode.None && !read.IsPending && !read.IsRemote)
+                return Fail(read, offset);
             return new PartitionRead(read.Error, highWatermark, lastStableOffset, Log.LogStartOffset, read.Slice)
             {
                 AbortedTransactions = readCommitted ? read.AbortedTransactions ?? [] : null,
-                HasMore = !read.IsPending && read.NextOffset < end,
+                HasMore = read.Error == ErrorCode.None && read.NextOffset < end,
                 IsRemote = read.IsRemote,
                 Loading = read.Loading,
             };

@@ -92,7 +92,7 @@ public sealed class TieringTests
             for (var second = 0; second < 70; second += 10)
             {
                 var old = await connection.FetchAsync(0);
-                Assert.True(old is { ErrorCode: ErrorCode.None or ErrorCode.KafkaStorageError, Records.Length: 0 }, $"{old.ErrorCode}");
+                Assert.True(old is { ErrorCode: ErrorCode.None, Records.Length: 0, HighWatermark: 60 }, $"{old.ErrorCode}");
                 await cluster.Delay(TimeSpan.FromSeconds(10));
             }
 

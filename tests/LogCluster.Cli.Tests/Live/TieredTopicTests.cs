@@ -90,6 +90,23 @@ public sealed class TieredTopicTests : IDisposable
         await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
     }
 
+    [Fact]
+    public async Task The_lag_needs_no_bucket_and_the_way_back_needs_the_plug_in()
+    {
+        Directory.CreateDirectory(Bucket);
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await logctl.LinesAsync("produce old", "first\nsecond\nlast");
+        await logctl.UntilAsync("0 3 0", "topics describe old", "logStartOffset", "logEndOffset", "localBytes");
+        Assert.Contains("Aiven's plug-in", (await logctl.RunAsync("migrate check")).EndedWith(1).Output, StringComparison.Ordinal);
+        Directory.Delete(Bucket, recursive: true);
+        await logctl.LinesAsync("offsets commit billing --offset old:0=1 --execute");
+
+        Assert.Equal(["2"], await logctl.ColumnsAsync("offsets lag billing", "lag"));
+        (await logctl.RunAsync("search old --text first --timeout 2s")).EndedWith(1);
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
