@@ -166,6 +166,9 @@ public sealed partial class Connection : IDisposable
         return _watch;
     }
 
+    /// <summary>How many more bytes of responses its user may hold now; 0 while others wait for that memory.</summary>
+    public long ResponseRoomBytes => _responseBudget.IsExhausted ? 0 : _responseBudget.FreeBytes;
+
     /// <summary>
     /// From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.
     /// </summary>

@@ -15,6 +15,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     /// <summary>Records from the bucket are copied into the response, so a fetch gets only so many.</summary>
     private const int RemoteBytesMax = 8 << 20;
 
+    /// <summary>It also gets only this part of its user's free memory, because a response counts there only when it is built.</summary>
+    private const int RemoteRoomParts = 4;
+
+    /// <summary>A download counts as so many bytes, so that a fetch of many partitions starts only those that it can take.</summary>
+    private const int DownloadBytes = 1 << 20;
+
     public bool IsReplica => options.Replica != NodeId.None;
 
     private bool AlsoFromFollower => options.MayReadFromFollower && !IsReplica;
@@ -27,6 +33,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     {
         var round = new FetchRound(targets.Count);
         var bytesLeft = withRecords ? options.BytesMax : 0;
+        var remoteBytesLeft = (int)Math.Min(RemoteBytesMax, client.Connection.ResponseRoomBytes / RemoteRoomParts);
         var access = node.Authorizer.AccessOf(client);
         TopicKey? checkedTopic = null;
         Fault? denial = null;
@@ -50,11 +57,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             if (partition is not { IsClosed: false })
                 target.Partition = partition = node.Partitions.Find(topic, target.Key.Partition);
             var limitBytes = Math.Min(target.Wanted.BytesMax, bytesLeft);
+            var minOneBatch = withRecords && round.TotalBytes == 0;
             if (target.FetchOffset < partition?.Log.LocalStartOffset)
-                limitBytes = Math.Min(limitBytes, RemoteBytesMax - round.RemoteBytes);
+                (limitBytes, minOneBatch) = (Math.Min(limitBytes, remoteBytesLeft), minOneBatch && remoteBytesLeft > 0);
             var read = partition is null
                 ? PartitionRead.Failed(node.Partitions.WhyMissing(topic, target.Key.Partition))
-                : Read(partition, target, Math.Max(limitBytes, 0), minOneBatch: withRecords && round.TotalBytes == 0, isFirst);
+                : Read(partition, target, Math.Max(limitBytes, 0), minOneBatch, isFirst);
             round.Add(
                 target,
                 partition,
@@ -62,6 +70,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 isUrgent: SendsHighWatermark && target.SentHighWatermark >= 0 && read.HighWatermark > target.SentHighWatermark
             );
             bytesLeft -= read.LengthBytes;
+            if (read.IsRemote)
+                remoteBytesLeft -= read.Loading is null ? read.LengthBytes : DownloadBytes;
         }
 
         return round;
@@ -189,9 +199,6 @@ public sealed class FetchRound(int targets) : IDisposable
 
     public long TotalBytes { get; private set; }
 
-    /// <summary>The part of them that comes from the bucket.</summary>
-    public int RemoteBytes { get; private set; }
-
     /// <summary>A partition waits for a download.</summary>
     public bool IsLoading { get; private set; }
 
@@ -215,7 +222,6 @@ public sealed class FetchRound(int targets) : IDisposable
         var hasBacklog = read.HasMore && TotalBytes > 0;
         AvailableBytes += hasBacklog ? Math.Max(read.LengthBytes, target.Wanted.BytesMax) : read.LengthBytes;
         IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
-        RemoteBytes += read.IsRemote ? read.LengthBytes : 0;
         IsLoading |= read.Loading is not null;
 
         // Nor must a consumer spin while the bucket is away.

@@ -14,8 +14,8 @@ namespace LogCluster.Tiering.Reading;
 /// the fetch that has timed out needs it.
 /// </para>
 /// <para>
-/// To make room it evicts what was used longest ago. But an entry that is in use stays until its reader has passed its end, or has been
-/// away for a second. Otherwise more readers than the cache has room for would evict each other's downloads before reading them.
+/// To make room it evicts what was used longest ago. But a piece stays for a second, unless its reader has passed its end. Otherwise more
+/// readers than the cache has room for would evict each other's downloads before reading them. A slow reader keeps it no longer than that.
 /// </para>
 /// </summary>
 /// <param name="failed">Receives a failure that is neither of the bucket nor of an object.</param>
@@ -28,6 +28,9 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
     /// <summary>An entry without a reader ends after this time, also if it still waits.</summary>
     private const int IdleMs = 30_000;
+
+    /// <summary>Pays for the downloads of queues and replicas. As one user, they neither take all memory nor always come last.</summary>
+    private static readonly Principal OwnWork = new("Node", "downloads");
 
     private readonly Lock _lock = new();
     private readonly Dictionary<DownloadKey, Entry> _entries = [];
@@ -42,10 +45,13 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// <summary>The size of one download, unless a batch is larger. A small budget has room for at least 16.</summary>
     public int PieceBytes => (int)Math.Min(PieceBytesMax, budget.LimitBytes / 16);
 
-    private static int PieceBytesMax => Knob.Of(4 << 20);
+    /// <summary>
+    /// A consumer takes so much of a partition at once by default. Of a larger piece it would leave a rest to be evicted.
+    /// </summary>
+    private static int PieceBytesMax => Knob.Of(1 << 20);
 
     /// <summary>Returns the download if it is here, and otherwise starts it. The caller disposes the result.</summary>
-    /// <param name="isPrefetch">It is only started if no other download waits, and evicts nothing that is in use.</param>
+    /// <param name="isPrefetch">It is only started if no other download waits, and evicts only what a reader has passed.</param>
     public Lookup Find(Download download, Principal? user, bool isPrefetch = false)
     {
         Entry? entry;
@@ -55,12 +61,23 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
             if (_entries.TryGetValue(download.Key, out entry) && entry.Fault is not null && monotonicMs - entry.UsedMs >= FaultMs)
                 Remove(entry);
             if (_entries.TryGetValue(download.Key, out entry))
-                return Use(entry, monotonicMs, isPrefetch);
-            if (_wakes.IsClosed)
+            {
+                // A prefetch that had no room may get it, now that a reader needs it.
+                var becomesUrgent = !isPrefetch && entry is { IsPrefetch: true, Place: null };
+                var lookup = Use(entry, monotonicMs, isPrefetch);
+                if (!becomesUrgent)
+                    return lookup;
+            }
+            else if (_wakes.IsClosed)
+            {
                 return new(null, null, new IOException("the node is stopping"));
-            entry = new(this, download, budget.ShareOf(user), new(time)) { UsedMs = monotonicMs, IsPrefetch = isPrefetch };
-            _entries.Add(download.Key, entry);
-            _waiting.Add(entry);
+            }
+            else
+            {
+                entry = new(this, download, budget.ShareOf(user ?? OwnWork), new(time)) { UsedMs = monotonicMs, IsPrefetch = isPrefetch };
+                _entries.Add(download.Key, entry);
+                _waiting.Add(entry);
+            }
         }
 
         Wake();
@@ -147,7 +164,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     private bool TryReserve(Entry entry, long monotonicMs)
     {
         var (share, sizeBytes) = (entry.Memory.Budget, entry.Download.ReservedBytes);
-        while (share.FreeBytes < sizeBytes && FindEvictable(monotonicMs) is { } old)
+        while (share.FreeBytes < sizeBytes && FindEvictable(entry, monotonicMs) is { } old)
             Remove(old);
 
         // One that is larger than the budget passes alone.
@@ -158,9 +175,21 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     }
 
     /// <summary>A download that its reader has passed goes first, since the outline of its segment is needed again.</summary>
-    private Entry? FindEvictable(long monotonicMs) =>
-        _ended.FirstOrDefault(entry => entry is { PinCount: 0, IsPassed: true })
-        ?? _ended.FirstOrDefault(entry => entry.PinCount == 0 && monotonicMs - entry.UsedMs >= InUseMs);
+    private Entry? FindEvictable(Entry waiting, long monotonicMs)
+    {
+        var unpinned = _ended.Where(entry => entry.PinCount == 0);
+        if (unpinned.FirstOrDefault(entry => entry.IsPassed) is { } passed)
+            return passed;
+
+        // A user that has reached the end of its share gains little from the downloads of others.
+        var isShareFull = budget.FreeBytes >= waiting.Download.ReservedBytes && waiting.Memory.Budget.UsedBytes > 0;
+        return waiting.IsPrefetch
+            ? null
+            : unpinned.FirstOrDefault(entry =>
+                monotonicMs - (entry.Download.Key.Piece < 0 ? entry.UsedMs : entry.EndedMs) >= InUseMs
+                && (!isShareFull || entry.Memory.Budget == waiting.Memory.Budget)
+            );
+    }
 
     private async Task DownloadAsync(Entry entry)
     {
@@ -181,6 +210,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         {
             _runningCount--;
             (entry.Value, entry.Fault, entry.UsedMs) = (value, fault, time.MonotonicMs());
+            entry.EndedMs = entry.UsedMs;
             entry.Memory.Set(value?.SizeBytes ?? 0);
             entry.Place = _ended.AddLast(entry);
             if (_wakes.IsClosed)
@@ -235,6 +265,8 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         public Exception? Fault { get; set; }
 
         public long UsedMs { get; set; }
+
+        public long EndedMs { get; set; }
 
         public bool IsPrefetch { get; set; }
 

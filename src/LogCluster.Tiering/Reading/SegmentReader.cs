@@ -24,8 +24,8 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
 
     private const int OutlinePiece = -1;
 
-    /// <summary>With two downloads ahead of a reader, one of them flows while the other waits for its first byte.</summary>
-    private const int PrefetchCount = 2;
+    /// <summary>With several downloads ahead of a reader, some flow while the others wait for their first byte.</summary>
+    private const int PrefetchCount = 4;
 
     /// <summary>What a read returns for a download that is not here.</summary>
     public static ReadResult ResultOf(in Lookup missing) =>
@@ -182,7 +182,9 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             {
                 var (manifest, indexes) = await bucket.ReadIndexesAsync(segment);
                 using var _ = indexes;
-                return new SegmentOutline(segment, manifest, indexes.Span, cache.PieceBytes);
+                // A compressed chunk can only be downloaded as a whole.
+                var pieceBytes = Math.Max(cache.PieceBytes, manifest.CompressedPositions is null ? 0 : manifest.ChunkSize);
+                return new SegmentOutline(segment, manifest, indexes.Span, pieceBytes);
             })
         );
 

@@ -80,27 +80,40 @@ internal sealed class DeletedTopics(TieringServices services)
 
             foreach (var (index, _) in catalog.Partitions.Where(shard => shard.Value.Leader == services.Self))
             {
-                var orphans = (await services.Catalog.RefreshShardAsync(index))
-                    .Where(one => one.IsTopicDeleted)
-                    .SelectMany(one => one.ById.Values);
-                foreach (var segment in orphans.Where(one => one.State != SegmentState.CopyStarted || one.SeenMs < abandonedBeforeMs))
-                {
-                    current = segment.Partition;
-                    await _transfers.DeleteAsync(segment);
-                    current = null;
-                }
+                foreach (var deleted in (await services.Catalog.RefreshShardAsync(index)).Where(one => one.IsTopicDeleted))
+                    await DeleteAsync(deleted, abandonedBeforeMs);
             }
         }
         catch (IOException e)
         {
             if (current is not null)
-                services.Logger.LogTieringFailed(current, $"the segments of this deleted topic stay for now: {e.Message}");
+                Report(current, e);
         }
         catch (Exception e)
         {
             failures.Report(FailureDomain.BackgroundLoop, RemoteLogManager.LoopName, e);
         }
     }
+
+    /// <summary>A partition whose objects cannot be deleted holds up no other.</summary>
+    private async Task DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
+    {
+        foreach (var segment in deleted.ById.Values.Where(one => one.State != SegmentState.CopyStarted || one.SeenMs < abandonedBeforeMs))
+        {
+            try
+            {
+                await _transfers.DeleteAsync(segment);
+            }
+            catch (IOException e)
+            {
+                Report(segment.Partition, e);
+                return;
+            }
+        }
+    }
+
+    private void Report(RemotePartition partition, IOException fault) =>
+        services.Logger.LogTieringFailed(partition, $"the segments of this deleted topic stay for now: {fault.Message}");
 
     private Deletion? FirstNote()
     {

@@ -78,7 +78,8 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         {
             var wakes = _wakes.Current;
             FindLogs();
-            var looks = _logs.Where(IsDue).Select(LookAsync).ToList();
+            var isAnyShort = _logs.Count > 0 && partitions.Directories.Online.Any(directory => directory.IsShortOfSpace);
+            var looks = _logs.Where(log => IsDue(log, isAnyShort)).Select(LookAsync).ToList();
             foreach (var look in looks)
                 await look;
             StartTransfers();
@@ -127,7 +128,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         return new(remote);
     }
 
-    private bool IsDue(TierUpkeep log)
+    private bool IsDue(TierUpkeep log, bool isAnyDiskShort)
     {
         var replica = log.Remote.Replica;
         if (replica.IsClosed || replica.IsOffline || replica.Log.IsFailed)
@@ -137,6 +138,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             || log.HasTransferred
             || log.Epoch != replica.Leadership.Epoch
             || isUnknown
+            || (isAnyDiskShort && replica.Log.Tier.CopiedEndOffset > replica.Log.LocalStartOffset)
             || (log.AwaitsCopy && !replica.IsLeader);
     }
 
@@ -148,11 +150,12 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         var epoch = replica.Leadership.Epoch;
         var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
         var isIdle = log.Transfer.IsCompleted || log.HasTransferred;
+        var isRegular = MonotonicMs >= log.DueMs;
         log.DueMs = LogUpkeep.After(MonotonicMs, IntervalMs);
         try
         {
             await log.Remote.RefreshAsync();
-            log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica));
+            log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica), isRegular);
             if (isIdle)
                 log.HasTransferred = false;
             Observe(log, log.AwaitsCopy && HasCopyDue(replica));
@@ -164,7 +167,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         catch (IOException e)
         {
             // The leaders of that topic are missing for a moment in each fail-over and start.
-            if (log.AwaitsCopy && !_wakes.IsClosed)
+            if (log.AwaitsCopy && replica.IsLeader && !_wakes.IsClosed)
                 log.Remote.Report(BucketOperation.Copy, e.Message);
             Observe(log, log.AwaitsCopy);
             log.DueMs = MonotonicMs + Math.Min(IntervalMs, TurnMs);

@@ -61,7 +61,10 @@ internal sealed class TierUpkeep(RemoteLog remote)
 
     /// <summary>Acts on a list of segments that was refreshed under this epoch. Throws <see cref="IOException"/>.</summary>
     /// <param name="abandonedBeforeMs">A copy that was seen before this monotonic time and has not finished was given up.</param>
-    public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace)
+    /// <param name="isRegular">
+    /// An interval has passed since the last look. If every look could roll, each copy would cause the next.
+    /// </param>
+    public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace, bool isRegular)
     {
         (Epoch, Deletable) = (epoch, []);
         RestoreEpochs();
@@ -72,7 +75,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         if (Replica.CanAppend && Replica.Leadership.Epoch == epoch)
         {
             if (Log.Config.IsTiered)
-                Lead(chain, snapshot.View, wallClockMs);
+                Lead(chain, snapshot.View, wallClockMs, isRegular);
             var deletable = chain.Segments.ById.Values.Where(IsDeletable(chain, wallClockMs, abandonedBeforeMs));
             Deletable = [.. deletable.OrderBy(segment => segment.StartOffset)];
         }
@@ -102,7 +105,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         }
     }
 
-    private void Lead(SegmentChain chain, LogView view, long wallClockMs)
+    private void Lead(SegmentChain chain, LogView view, long wallClockMs, bool isRegular)
     {
         // A former leader has deleted these, and this replica has not heard of it, or has forgotten it in a crash.
         var firstKnown = chain.Within(view.LogStartOffset, view.LocalStartOffset).FirstOrDefault()?.FromOffset ?? view.LocalStartOffset;
@@ -113,7 +116,7 @@ internal sealed class TierUpkeep(RemoteLog remote)
         // A truncation may have cut into the last segment of the bucket. New replicas then wait for the next copy.
         var blocksNewReplicas =
             view.HasRemotePart && Log is { SegmentCount: 1, SizeBytes: > 0 } && !chain.HasReplicaStartFrom(view.LocalStartOffset);
-        if (Log.Tier.IsActiveSegmentDue(wallClockMs) || (blocksNewReplicas && Log.Config.Tier is { IsCopyDisabled: false }))
+        if ((isRegular && Log.Tier.IsActiveSegmentDue(wallClockMs)) || (blocksNewReplicas && Log.Config.Tier is { IsCopyDisabled: false }))
         {
             Log.Roll(wallClockMs);
             Replica.SignalChange();

@@ -167,6 +167,50 @@ public sealed class MishapTests
     }
 
     [Fact]
+    public void A_local_retention_of_nothing_rolls_once_in_an_interval()
+    {
+        using var cluster = Create(1);
+        cluster.Run(async () =>
+        {
+            await cluster.CreateTieredAsync(("local.retention.bytes", "0"), ("internal.segment.bytes", "1000000"));
+            for (var number = 0; number < 500; number++)
+            {
+                await cluster.FillAsync(number, number + 1);
+                await cluster.Delay(TimeSpan.FromMilliseconds(10));
+            }
+        });
+        Assert.InRange(cluster.SegmentCount(), 2, 8);
+    }
+
+    [Fact]
+    public void Objects_that_cannot_be_deleted_keep_no_others_in_the_bucket()
+    {
+        using var cluster = Create(1, ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"));
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreateTieredAsync();
+            await cluster.FillAsync(0, 8);
+            await connection.CallAsync(
+                CreateTopic("stuck", 4, ("remote.storage.enable", "true"), ("local.retention.bytes", "0")),
+                CreateTopicsVersion
+            );
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+            foreach (var partition in Enumerable.Range(0, 4))
+                await connection.ProduceAsync("stuck", Batches.Of("one"), partition: partition);
+            await cluster.UntilAsync(() => cluster.SegmentCount() == 5);
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+
+            // Whichever partition the sweep meets first is refused for good.
+            string? refused = null;
+            cluster.Bucket.Faults = (key, _) =>
+                (refused ??= Path.GetDirectoryName(key)) == Path.GetDirectoryName(key) ? BucketFault.Refuses : BucketFault.None;
+            await connection.DeleteTopicAsync("stuck");
+            await connection.DeleteTopicAsync(Name);
+            await cluster.UntilAsync(() => cluster.SegmentCount() == 1);
+        });
+    }
+
+    [Fact]
     public void A_higher_rate_ends_the_wait_that_a_low_one_has_caused()
     {
         const string Rate = "remote.log.manager.copy.max.bytes.per.second";

@@ -52,7 +52,7 @@ internal static class LogReader
     {
         var result =
             remote is null ? ReadResult.Pending(loading: null)
-            : read.Offset >= read.UpToOffset ? ReadResult.Empty(read.Offset)
+            : read.Offset >= read.UpToOffset || read is { MaxBytes: <= 0, MinOneBatch: false } ? ReadResult.Empty(read.Offset)
             : remote.Read(view, read);
         return result with { IsRemote = true };
     }
