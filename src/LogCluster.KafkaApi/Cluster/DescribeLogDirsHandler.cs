@@ -85,7 +85,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
 
     private DescribeLogDirsResponse.DescribeLogDirsPartition Describe(Partition partition)
     {
-        var tier = partition.Log.Config.IsTiered ? partition.Log.Tier.Remote?.Status : null;
+        var tier = partition.Log.RemoteStatus;
         return new()
         {
             PartitionIndex = partition.TopicPartition.Partition,

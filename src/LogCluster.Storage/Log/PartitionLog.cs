@@ -117,6 +117,9 @@ public sealed class PartitionLog : IDisposable
     /// <inheritdoc cref="LogView.LocalStartOffset"/>
     public long LocalStartOffset => _local.View.LocalStartOffset;
 
+    /// <summary>The sizes and the problems of its part in the bucket; null unless it is tiered.</summary>
+    public RemoteStatus? RemoteStatus => Config.IsTiered ? Tier.Remote?.Status : null;
+
     public long LogEndOffset => _local.View.LogEndOffset;
 
     /// <summary>Everything below this offset is durable.</summary>

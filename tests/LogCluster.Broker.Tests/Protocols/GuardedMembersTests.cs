@@ -21,7 +21,16 @@ public sealed class GuardedMembersTests
     {
         ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "TopicPartition"],
         ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffsetAsync"],
-        ["PartitionLog"] = ["GetActiveProducers", "LastRemoval", "LeaderEpochs", "LogEndOffset", "RecoveryReport", "SizeBytes"],
+        ["PartitionLog"] =
+        [
+            "GetActiveProducers",
+            "LastRemoval",
+            "LeaderEpochs",
+            "LogEndOffset",
+            "RecoveryReport",
+            "RemoteStatus",
+            "SizeBytes",
+        ],
         ["LeaderAppends"] = [],
         ["FollowerAppends"] = [],
         ["RecordDeletion"] = [],
