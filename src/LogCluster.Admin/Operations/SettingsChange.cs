@@ -24,7 +24,13 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
     public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
 
     private bool CanDelete(ConfigChange change) =>
-        resource.IsTopic && change is { Name: RetentionKey or "retention.bytes" or "cleanup.policy", Value: not "-1" };
+        resource.IsTopic
+        && change.Name switch
+        {
+            RetentionKey or "retention.bytes" or "cleanup.policy" => change.Value != "-1",
+            "remote.storage.enable" => !(bool.TryParse(change.Value, out var isOn) && isOn),
+            _ => false,
+        };
 
     /// <summary>A partition never needs more in-sync replicas than it has replicas.</summary>
     private async Task<int> CountUnwritableAsync(IReadOnlyList<ConfigChange> changes)

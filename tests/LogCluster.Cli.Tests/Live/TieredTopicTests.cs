@@ -65,6 +65,22 @@ public sealed class TieredTopicTests : IDisposable
     }
 
     [Fact]
+    public async Task A_preview_warns_that_turning_tiering_off_deletes_records()
+    {
+        Directory.CreateDirectory(Bucket);
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered} --config remote.log.delete.on.disable=true");
+        async Task<string> WarningsAsync(string change) =>
+            (await logctl.RunAsync($"config alter topic/old {change} --dry-run")).Succeeded().Errors;
+
+        const string Warning = "remote.storage.enable can delete records.";
+        Assert.Contains(Warning, await WarningsAsync("--set remote.storage.enable=false"), StringComparison.Ordinal);
+        Assert.Contains(Warning, await WarningsAsync("--unset remote.storage.enable"), StringComparison.Ordinal);
+        Assert.DoesNotContain(Warning, await WarningsAsync("--set remote.storage.enable=true"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Health_names_a_bucket_that_is_gone_and_the_time_that_the_disk_has_left()
     {
         await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
