@@ -1,3 +1,4 @@
+using LogCluster.Admin.Backups;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
@@ -38,6 +39,7 @@ public sealed class AdminClient : IDisposable
         OpenTransactions = new(Cluster, Transactions);
         Lag = new(Cluster, Groups, Commits, Offsets);
         Notes = new(Cluster);
+        Backups = new(Cluster);
         Holds = new(Cluster, Groups, Notes, Configs);
     }
 
@@ -77,6 +79,8 @@ public sealed class AdminClient : IDisposable
 
     public LagClient Lag { get; }
     public NotesClient Notes { get; }
+
+    public BackupClient Backups { get; }
     internal HoldClient Holds { get; }
 
     public void Dispose() => Cluster.Dispose();

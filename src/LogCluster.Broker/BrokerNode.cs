@@ -274,7 +274,8 @@ public sealed class BrokerNode(
             settings.WithOwnDefaults(config),
             Probe,
             _metrics,
-            OpenBucket(settings)
+            OpenBucket(settings),
+            OpenStore
         );
         replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
         _ = runtime.Loops.RunAsync("failed log directories", () =>
@@ -342,12 +343,15 @@ public sealed class BrokerNode(
             return null;
         }
 
-        var store = bucket.S3 is { } location
-            ? OpenS3?.Invoke(location) ?? throw new BrokerConfigurationException("This program has no client for S3; use a directory.")
-            : new DirectoryStore(disk, bucket.Directory!);
+        var store = OpenStore(new(bucket.S3, bucket.Directory, bucket.KeyPrefix));
         Log.LogBucketInUse(bucket);
         return (bucket, store);
     }
+
+    private IObjectStore OpenStore(BucketAddress address) =>
+        address.S3 is { } location
+            ? OpenS3?.Invoke(location) ?? throw new InvalidDataException("This program has no client for S3; use a directory.")
+            : new DirectoryStore(disk, address.Directory!);
 
     private ReservedDisk CreateDisk()
     {
@@ -502,6 +506,7 @@ public sealed class BrokerNode(
         _runtime?.Loops.Stop();
         var disconnected = _service?.StopAsync();
         _replicas?.Tiering?.Dispose();
+        _replicas?.Backup.Dispose();
         if (_replicas is not null)
             await _replicas.Amqp.AbortWaitsAsync();
         if (_controllerServer is not null)

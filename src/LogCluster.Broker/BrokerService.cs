@@ -1,4 +1,5 @@
 using LogCluster.Amqp.Management;
+using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Metrics;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -134,6 +135,7 @@ internal sealed class BrokerService : IDisposable
         var timeout = _config.ControllerSocketTimeout;
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
         _replicas.Amqp.Open(CreateAmqpContext);
+        _replicas.Backup.Open(CreateBackupContext, _services.Authorizer);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
@@ -208,6 +210,28 @@ internal sealed class BrokerService : IDisposable
         log.LogAmqpListening(shown);
         return address;
     }
+
+    private BackupContext CreateBackupContext(OpenPlaces places, CancellationToken stopping) =>
+        new()
+        {
+            Self = _self,
+            Runtime = _runtime,
+            Live = _replicas.Live,
+            Metadata = _services.Metadata,
+            Controller = _services.Controller,
+            Partitions = _replicas.Partitions,
+            Groups = _replicas.Groups.Coordinator,
+            Transactions = _replicas.Transactions.Coordinator,
+            ProducerIds = _replicas.Transactions.ProducerIds,
+            Queues = _replicas.Queues.Parts,
+            Exchanges = _replicas.Exchanges.Services,
+            OffsetsTopic = _services.OffsetsTopic,
+            ShareStateTopic = _services.ShareStateTopic,
+            RequireQueueService = _replicas.Amqp.Require,
+            Rules = _replicas.Backup.Rules,
+            Places = places,
+            Stopping = stopping,
+        };
 
     private AmqpContext CreateAmqpContext(LeaderRouter writes) =>
         new(_self, _runtime, _replicas.Replication, _replicas.Live)

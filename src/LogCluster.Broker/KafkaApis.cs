@@ -82,6 +82,7 @@ internal sealed class KafkaApis(
                 services.Traffic,
                 new ControllerPrograms(quorum, runtime),
                 replicas.Amqp.ManageForToolAsync,
+                replicas.Backup.ServeAsync,
                 clusterId,
                 isController
             ),

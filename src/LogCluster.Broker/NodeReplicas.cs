@@ -36,7 +36,8 @@ internal sealed partial class NodeReplicas : IDisposable
         NodeConfig config,
         NodeProbe probe,
         BrokerMetrics? metrics,
-        (BucketSettings Settings, IObjectStore Store)? bucket
+        (BucketSettings Settings, IObjectStore Store)? bucket,
+        Func<BucketAddress, IObjectStore> openStore
     )
     {
         (_probe, _logger) = (probe, runtime.Logging.Of(LogArea.Storage));
@@ -68,8 +69,9 @@ internal sealed partial class NodeReplicas : IDisposable
         Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds, declarations: Amqp);
         Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
         Tiering = bucket is var (place, store) ? new NodeTiering(node, place, store) : null;
+        Backup = new NodeBackup(node, openStore);
         INodePart[] tiering = Tiering is null ? [] : [Tiering];
-        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, .. tiering, new NodeUpkeep(node, changed, Live)];
+        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -87,6 +89,8 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeExchanges Exchanges { get; }
 
     public NodeAmqp Amqp { get; }
+
+    public NodeBackup Backup { get; }
 
     /// <summary>Null on a node without a bucket.</summary>
     public NodeTiering? Tiering { get; }

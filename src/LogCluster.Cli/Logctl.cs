@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using LogCluster.Admin.Connections;
+using LogCluster.Cli.Commands.Backups;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Diagnosis;
 using LogCluster.Cli.Commands.Files;
@@ -129,6 +130,8 @@ internal static class CommandTree
         root.Subcommands.Add(HealthCommand.Create(common));
         root.Subcommands.Add(ConsoleCommand.Create(common));
         root.Subcommands.Add(ClusterCommand.Create(common));
+        root.Subcommands.Add(BackupCommand.Create(common));
+        root.Subcommands.Add(RestoreCommand.Create(common));
         root.Subcommands.Add(MigrateCommand.Create(common));
         root.Subcommands.Add(RebalanceCommand.Create(common));
         root.Subcommands.Add(QuorumCommand.Create(common));

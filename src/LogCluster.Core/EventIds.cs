@@ -96,6 +96,11 @@ public static class EventIds
     public const int BucketUnsupported = 3041;
     public const int SegmentCopied = 3042;
     public const int TieringFailed = 3043;
+    public const int BackupPointWritten = 3060;
+    public const int BackupFailed = 3061;
+    public const int BackupHoldEnded = 3062;
+    public const int TopicRestored = 3063;
+    public const int RestoreFailed = 3064;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

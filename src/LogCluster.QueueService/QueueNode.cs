@@ -36,6 +36,9 @@ public sealed class QueueNode : ILinkReceiver
     private readonly LeaderTable _leaders;
     private readonly Gateway _gateway;
     private readonly QueueCleaner _cleaner;
+
+    /// <summary>The restored topics whose queues must not expire yet.</summary>
+    private readonly HashSet<Uuid> _unreleased = [];
     private volatile bool _isRunning;
     private volatile bool _isDraining;
 
@@ -75,6 +78,7 @@ public sealed class QueueNode : ILinkReceiver
     {
         _leadership.Apply(image, touched);
         _links.FollowMetadata();
+        FollowReleases(image, touched);
         if (!_node.IsLive(_node.Self))
         {
             _gateway.Topology.OnFenced();
@@ -182,6 +186,17 @@ public sealed class QueueNode : ILinkReceiver
                 _links.Respond(call, null);
             }
         });
+
+    private void FollowReleases(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        foreach (var id in touched)
+        {
+            if (image.FindTopic(id) is { } topic && image.RestoreSourceOf(topic.Name) is not null)
+                _unreleased.Add(id);
+            else if (_unreleased.Remove(id))
+                OnOptionsChanged();
+        }
+    }
 
     private void OnOptionsChanged() => _leaders.All.ForEach(leader => leader.OnOptionsChanged());
 

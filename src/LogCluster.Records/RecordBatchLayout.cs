@@ -56,6 +56,13 @@ public static class RecordBatchHeaderWriter
     public static void WriteMaxTimestamp(Span<byte> batch, long maxTimestampMs) =>
         BinaryPrimitives.WriteInt64BigEndian(batch[RecordBatchLayout.MaxTimestampAt..], maxTimestampMs);
 
+    public static void WriteProducer(Span<byte> batch, long producerId, short epoch, int baseSequence)
+    {
+        BinaryPrimitives.WriteInt64BigEndian(batch[RecordBatchLayout.ProducerIdAt..], producerId);
+        BinaryPrimitives.WriteInt16BigEndian(batch[RecordBatchLayout.ProducerEpochAt..], epoch);
+        BinaryPrimitives.WriteInt32BigEndian(batch[RecordBatchLayout.BaseSequenceAt..], baseSequence);
+    }
+
     /// <summary>Sets the length field for a span that contains exactly the batch.</summary>
     public static void WriteLength(Span<byte> batch) =>
         BinaryPrimitives.WriteInt32BigEndian(batch[RecordBatchLayout.BatchLengthAt..], batch.Length - RecordBatchLayout.LogOverheadBytes);

@@ -109,6 +109,26 @@ public sealed class S3Store(S3Address location) : IObjectStore
             }
         });
 
+    public Task<List<string>> ListAsync(string prefix, CancellationToken cancellation) =>
+        CallAsync(async client =>
+        {
+            var names = new List<string>();
+            var request = new ListObjectsV2Request
+            {
+                BucketName = location.Bucket,
+                Prefix = prefix,
+                Delimiter = "/",
+            };
+            do
+            {
+                var page = await client.ListObjectsV2Async(request, cancellation);
+                var keys = (page.S3Objects ?? []).Select(found => found.Key).Concat(page.CommonPrefixes ?? []);
+                names.AddRange(keys.Select(key => key[prefix.Length..]));
+                request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
+            } while (request.ContinuationToken is not null);
+            return names;
+        });
+
     public Task DeleteAsync(string key, CancellationToken cancellation) =>
         CallAsync(async client =>
         {

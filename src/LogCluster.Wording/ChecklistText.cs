@@ -95,6 +95,11 @@ public static class ChecklistText
                 $"users need no ACL on {named}",
                 "Add ACLs, set authorizer.class.name, remove allow.everyone.if.no.acl.found, and restart."
             ),
+            ChecklistPoint.Backup => (
+                "the backup is on time",
+                $"the backup is {named}",
+                named == "missing" ? "Turn it on: logctl backup start ADDRESS --key-file FILE" : "See: logctl backup status"
+            ),
             ChecklistPoint.Metrics => (
                 "every broker offers metrics",
                 $"no metrics come from {named}",

@@ -60,6 +60,16 @@ public static class FindingText
             Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")
                 + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full")
                 + (f.RemoteBytes is { } remoteBytes ? $"; the bucket has {Units.Size(remoteBytes)}" : ""),
+            Finding.NoBackup => "there is no backup, so a deleted topic cannot come back. Turn it on: logctl backup start ADDRESS",
+            Finding.BackupAge { Seconds: { } seconds } => $"the backup is {Units.Duration(seconds)} old",
+            Finding.BackupAge => "the first copy of the backup is not complete yet",
+            Finding.BackupHeldUp f => $"the backup is {(f.IsLate ? "late" : "held up")}, because {f.Problem ?? "it has much to copy"}. "
+                + "See: logctl backup status",
+            Finding.BackupWithoutKey => "the backup has no key, so it lacks the passwords. Add one: logctl backup start --key-file FILE",
+            Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete. "
+                + "Repeat its command to go on, or give it up: logctl restore cancel",
+            Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
+                + "logctl restore release",
             Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",
             Finding.DiskAwaitsBucket f => $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} that the bucket lacks"
                 + (

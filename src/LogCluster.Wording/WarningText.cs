@@ -42,7 +42,12 @@ public static class WarningText
             PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves go on reading.",
             PlanWarning.RecordsDeleted w =>
                 $"This deletes up to {Plural.Of(w.Count, "record")} in {Plural.Of(w.PartitionCount, "partition")}."
-                    + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")} You cannot undo it.",
+                    + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")}"
+                    + (w.HasBackup ? "" : " You cannot undo it."),
+            PlanWarning.TopicInBackup { AgeSeconds: { } seconds } w => $"The backup has {w.Topic} as it was {Units.Duration(seconds)} ago"
+                + (w.NewerCount == 0 ? "" : $", without {Plural.Of(w.NewerCount, "newer record")}")
+                + $". For {Units.ExactDuration(w.RetentionMs)} you can take that back: logctl restore topic {w.Topic}",
+            PlanWarning.TopicInBackup w => $"The backup does not have {w.Topic}, so you cannot undo this. First run: logctl backup now",
             PlanWarning.InternalTopicDeleted { Topic: CoordinatorKind.GroupTopic } w =>
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",

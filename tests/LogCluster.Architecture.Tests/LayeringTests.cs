@@ -27,7 +27,9 @@ public sealed class LayeringTests
         ["Amqp"] = ["QueueService"],
         ["Tiering"] = ["Messaging"],
         ["S3"] = ["Storage"],
-        ["Broker"] = ["KafkaApi", "Amqp", "Tiering"],
+        ["Archive"] = ["Storage", "Protocol", "Protocol.Generator"],
+        ["Backup"] = ["Archive", "QueueService", "Protocol.Generator"],
+        ["Broker"] = ["KafkaApi", "Amqp", "Tiering", "Backup"],
         ["MultiCall"] = ["Server", "Cli"],
         ["Wording"] = ["Admin"],
         ["Http"] = ["Security"],
@@ -36,7 +38,7 @@ public sealed class LayeringTests
         ["Testing"] = ["Broker", "Admin"],
         ["Aspire.Hosting"] = [],
         ["Admin"] = ["Networking", "Records", "Protocol", "Core"],
-        ["Cli"] = ["WebConsole", "Admin", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
+        ["Cli"] = ["WebConsole", "Admin", "Archive", "S3", "Security", "Networking", "Storage", "Records", "Protocol", "Core"],
     };
 
     /// <summary>

@@ -1,6 +1,7 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Nodes;
+using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
 
@@ -14,6 +15,9 @@ public sealed record ClusterFacts(
 )
 {
     internal const string UncleanKey = "unclean.leader.election.enable";
+
+    /// <summary>Null if the cluster does not say, as Apache Kafka.</summary>
+    public BackupResponse.BackupStatus? Backup { get; init; }
 
     /// <summary>Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws <see cref="AdminException"/>.</summary>
     public static async Task<ClusterFacts> ReadAsync(AdminClient admin, CancellationToken cancellation)
@@ -35,7 +39,10 @@ public sealed record ClusterFacts(
             brokers,
             await ReadTopicsAsync(admin),
             await admin.Directories.DescribeAsync()
-        );
+        )
+        {
+            Backup = await admin.Backups.TryDescribeAsync(),
+        };
     }
 
     private static async Task<List<TopicFacts>> ReadTopicsAsync(AdminClient admin)

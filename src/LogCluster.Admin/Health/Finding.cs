@@ -20,7 +20,11 @@ public abstract record Finding
                 or LogsTruncated
                 or RightLost
                 or Ownerless
-                or CronsOwnerless;
+                or CronsOwnerless
+                or BackupHeldUp
+                or BackupWithoutKey
+                or RestoreIncomplete
+                or RestoreUnreleased;
 
     public sealed record NoService : Finding;
 
@@ -86,6 +90,20 @@ public abstract record Finding
     public sealed record LogDamaged(TopicPartition Partition, NodeId Broker, long Offset, string File) : Finding;
 
     public sealed record LogsTruncated(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
+
+    public sealed record NoBackup : Finding;
+
+    /// <param name="Seconds">Null until a point has all topics.</param>
+    public sealed record BackupAge(double? Seconds) : Finding;
+
+    /// <param name="Problem">Null if the copy is only too slow.</param>
+    public sealed record BackupHeldUp(bool IsLate, string? Problem) : Finding;
+
+    public sealed record BackupWithoutKey : Finding;
+
+    public sealed record RestoreIncomplete(IReadOnlyList<string> Topics) : Finding;
+
+    public sealed record RestoreUnreleased(IReadOnlyList<string> Topics) : Finding;
 
     /// <param name="Problem">That of the first partition.</param>
     public sealed record BucketFailing(NodeId Broker, IReadOnlyList<TopicPartition> Partitions, string Problem) : Finding;

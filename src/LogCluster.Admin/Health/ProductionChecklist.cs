@@ -28,7 +28,7 @@ public static class ProductionChecklist
 
     /// <summary>Whether a good cluster may have reasons to fail this point.</summary>
     public static bool IsAdvice(this ChecklistPoint point) =>
-        point is ChecklistPoint.Racks or ChecklistPoint.AutoCreate or ChecklistPoint.MutualTls;
+        point is ChecklistPoint.Racks or ChecklistPoint.Backup or ChecklistPoint.AutoCreate or ChecklistPoint.MutualTls;
 
     /// <summary>Names the things that fail a point, or their count if there are too few. Empty if the cluster passes.</summary>
     public static List<string> FaultsOf(ChecklistPoint point, ClusterFacts cluster)
@@ -57,6 +57,13 @@ public static class ProductionChecklist
                 broker["authorizer.class.name"] is "" || broker.IsOn("allow.everyone.if.no.acl.found")
             ),
             ChecklistPoint.Metrics => Brokers(broker => !broker.HasMetrics),
+            ChecklistPoint.Backup => cluster.Backup switch
+            {
+                null or { Address: "" } => ["missing"],
+                { IsLate: true } => ["late"],
+                { LacksCredentials: true } => ["without a key"],
+                _ => [],
+            },
             _ => throw new ArgumentOutOfRangeException(nameof(point)),
         };
         return [.. faults.Distinct(StringComparer.Ordinal)];
@@ -99,4 +106,5 @@ public enum ChecklistPoint
     MutualTls,
     Acls,
     Metrics,
+    Backup,
 }

@@ -41,7 +41,15 @@ public abstract record PlanWarning
     public sealed record NeverHadMembers : PlanWarning;
 
     /// <param name="IsPartial">Some leaders do not respond, so their records are not counted.</param>
-    public sealed record RecordsDeleted(long Count, int PartitionCount, bool IsPartial = false) : PlanWarning;
+    public sealed record RecordsDeleted(long Count, int PartitionCount, bool IsPartial = false) : PlanWarning
+    {
+        /// <summary>The cluster has a backup, so a <see cref="TopicInBackup"/> follows for each topic.</summary>
+        public bool HasBackup { get; init; }
+    }
+
+    /// <param name="AgeSeconds">Null if the backup does not have the topic yet.</param>
+    /// <param name="NewerCount">The records that it lacks; null if that is not known.</param>
+    public sealed record TopicInBackup(string Topic, double? AgeSeconds, long? NewerCount, long RetentionMs) : PlanWarning;
 
     public sealed record InternalTopicDeleted(string Topic) : PlanWarning;
 

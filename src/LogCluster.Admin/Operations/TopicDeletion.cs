@@ -1,4 +1,5 @@
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Backups;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Search;
@@ -22,12 +23,17 @@ public sealed class TopicDeletion(AdminClient admin)
             names.Overlaps([exchange.Topic.Name, .. exchange.Targets])
         );
         var queues = await FindQueuesAsync(topics);
+        var copies = await FindCopiesAsync(extents);
         return new(topics)
         {
             Extents = extents,
             Warnings =
             [
-                new PlanWarning.RecordsDeleted(counts.Sum() ?? 0, counts.Count, IsPartial: counts.Contains(null)),
+                new PlanWarning.RecordsDeleted(counts.Sum() ?? 0, counts.Count, IsPartial: counts.Contains(null))
+                {
+                    HasBackup = copies.Count > 0,
+                },
+                .. copies,
                 .. topics.Where(topic => topic.IsInternal).Select(topic => new PlanWarning.InternalTopicDeleted(topic.Name)),
                 .. queues,
                 .. readers
@@ -51,6 +57,26 @@ public sealed class TopicDeletion(AdminClient admin)
 
     /// <summary>Deletes as many topics as it can, and returns the outcome for each.</summary>
     public Task<List<TopicOutcome>> ApplyAsync(DeletionPlan plan) => admin.Topics.DeleteAsync(plan.Topics);
+
+    /// <summary>Empty without a backup, and for a caller that may not describe the cluster.</summary>
+    private async Task<List<PlanWarning.TopicInBackup>> FindCopiesAsync(IReadOnlyList<TopicExtent> extents)
+    {
+        if (extents.Any(extent => extent.Topic.IsInternal) || await admin.Backups.TryDescribeAsync() is not { Address.Length: > 0 } backup)
+            return [];
+        return
+        [
+            .. from extent in extents
+            let copy = backup.Topics.Find(topic => topic.TopicId == extent.Topic.Id)
+            let isCounted = copy?.EndOffsetSum >= 0 && extent.Partitions.All(partition => partition.EndOffset is not null)
+            let newerCount = isCounted ? extent.Partitions.Sum(partition => partition.EndOffset) - copy.EndOffsetSum : null
+            select new PlanWarning.TopicInBackup(
+                extent.Topic.Name,
+                BackupClient.AgeSecondsOf(backup, copy?.TimeMs ?? -1),
+                newerCount < 0 ? 0 : newerCount,
+                backup.RetentionMs
+            ),
+        ];
+    }
 }
 
 /// <summary>The topics to delete. A caller that shows no preview creates it from these alone, and so waits for no leader.</summary>

@@ -127,7 +127,8 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
             ? QueueResources.QueueIdOf(new(ConfigResource.GroupType, groupId), image)
             : null;
 
-    private QueueNode Require()
+    /// <summary>Builds the service unless it exists. Call <see cref="Open"/> first.</summary>
+    public QueueNode Require()
     {
         lock (_lock)
             return _built ??= Build();

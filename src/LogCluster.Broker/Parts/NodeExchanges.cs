@@ -24,11 +24,14 @@ internal sealed class NodeExchanges : INodePart, IDisposable
             new(node.Partitions, _router),
             node.Probe.Exchanges
         );
+        Services = services;
         Led = new(node.Self, node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(Led, node.Config.MetricsTopicsMax);
     }
 
     public InternalProducer Producer { get; }
+
+    public ExchangeServices Services { get; }
 
     public ExchangeTable Led { get; }
 

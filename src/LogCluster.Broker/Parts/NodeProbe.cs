@@ -1,3 +1,4 @@
+using LogCluster.Backup.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Messaging.Exchanges;
@@ -59,4 +60,7 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of tiered storage.</summary>
     public TieringRules Tiering { get; init; } = TieringRules.Right;
+
+    /// <summary>Replaces the rules of backups.</summary>
+    public BackupRules Backup { get; init; } = BackupRules.Right;
 }

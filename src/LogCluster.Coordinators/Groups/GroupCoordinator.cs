@@ -413,6 +413,14 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return _shards.HasRoom(groupId, LimitKeys.Offsets, newCount, other => other.Table.OffsetCounts);
     }
 
+    /// <summary>All committed offsets in a partition of <c>__consumer_offsets</c>; null if this node cannot serve it now.</summary>
+    public Task<List<GroupPosition>?> ListPositionsAsync(int shard) =>
+        _shards.RunAsync(shard, (machine, _) => machine.ListPositions(), _ => null, settings.CommitTimeout, mayWrite: false);
+
+    /// <summary>Commits offsets for topics that are being restored. They must fit into one batch.</summary>
+    public Task<ErrorCode> RestorePositionsAsync(string groupId, IReadOnlyList<GroupPosition> positions) =>
+        _shards.RunAsync(groupId, machine => machine.RestorePositions(groupId, positions), error => error, settings.CommitTimeout);
+
     /// <summary>Lists the groups of all shards of this node, by id. If one shard is not ready, the whole response is an error.</summary>
     public async Task<ListGroupsResponse> ListGroupsAsync(ListGroupsRequest request)
     {

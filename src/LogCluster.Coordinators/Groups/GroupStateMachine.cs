@@ -171,6 +171,27 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return (ErrorCode.None, listed.Where(group => GroupDescriptions.Matches(group, request)).ToList());
     }
 
+    /// <summary>The reply depends on everything that has been applied.</summary>
+    public Decision<List<GroupPosition>?> ListPositions() =>
+        (
+            from entry in _table.All
+            from one in entry.Offsets.All
+            select new GroupPosition(entry.Id, new(one.Topic, one.Partition), one.Offset.TopicId, one.Offset.Offset, one.Offset.Metadata)
+        ).ToList();
+
+    /// <summary>The group may have members, because none can have read these partitions yet.</summary>
+    public Decision<ErrorCode> RestorePositions(string groupId, IEnumerable<GroupPosition> positions)
+    {
+        var decision = DecisionFor(_table.Find(groupId));
+        foreach (var one in positions)
+        {
+            var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.WallClockMs, null, one.TopicId);
+            decision.Write(GroupRecords.Offset(groupId, one.Partition.Topic, one.Partition.Partition, offset));
+        }
+
+        return decision.Reply(ErrorCode.None);
+    }
+
     /// <summary>Deletes the committed offsets of deleted topics, over the next turns.</summary>
     /// <param name="beforeOffset">The offset of the next record. Later commits are for topics that exist.</param>
     public Decision<NoReply> DeleteOffsetsOf(DeletedTopics topics, long beforeOffset)

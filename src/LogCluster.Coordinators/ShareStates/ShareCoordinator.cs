@@ -61,6 +61,14 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
 
     public Task<ErrorCode> DeleteAsync(ShareKey key) => ReplaceAsync(key, epoch: 0, machine => machine.Delete(key));
 
+    /// <summary>All states in a partition of <c>__share_group_state</c>; null if this node cannot serve it now.</summary>
+    public Task<List<(ShareKey Key, ShareState State)>?> ListAsync(int shard) =>
+        _shards.RunAsync(shard, (machine, _) => machine.List(), _ => null, _timeout, mayWrite: false);
+
+    /// <summary>Sets a state from a backup, unless the queue is in use.</summary>
+    public Task<ErrorCode> RestoreAsync(ShareKey key, ShareState state) =>
+        ReplaceAsync(key, epoch: 0, machine => machine.Restore(key, state));
+
     /// <summary>The queues that wait for their leaders to load them, as a list for each shard; null for one that is not ready.</summary>
     public async Task<List<List<ShareKey>?>> FindUnloadedAsync() =>
         await _shards

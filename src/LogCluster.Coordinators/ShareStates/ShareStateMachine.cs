@@ -145,6 +145,14 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             select entry.Key,
         ];
 
+    public Decision<List<(ShareKey, ShareState)>?> List() => _states.Select(entry => (entry.Key, entry.Value.Whole)).ToList();
+
+    /// <summary>A state that a leader has read is in use, and stays.</summary>
+    public Decision<ErrorCode> Restore(ShareKey key, ShareState state) =>
+        _states.GetValueOrDefault(key)?.Summary is var known && known is { LeaderEpoch: not Unread }
+            ? ErrorCode.None
+            : Replace(key, known?.StateEpoch ?? 0, state);
+
     public Decision<ErrorCode> Delete(ShareKey key) =>
         new(_states.ContainsKey(key) ? [ShareStateRecords.Tombstone(key)] : [], ErrorCode.None);
 

@@ -211,6 +211,13 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
+    /// The markers of committed transactions that a partition of <c>__transaction_state</c> still has to write; null if this node cannot
+    /// serve it now. The offset tells two transactions apart.
+    /// </summary>
+    public Task<List<(long Offset, TopicPartition Partition)>?> ListUnmarkedAsync(int shard) =>
+        _shards.RunAsync(shard, (machine, _) => machine.ListUnmarked(), _ => null, _settings.CommitTimeout, mayWrite: false);
+
+    /// <summary>
     /// Lists the transactional ids of all shards of this node. If one shard is not ready, the whole response is an error.
     /// </summary>
     public async Task<ListTransactionsResponse> ListAsync(ListTransactionsRequest request)

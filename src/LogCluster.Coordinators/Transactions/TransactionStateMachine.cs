@@ -241,6 +241,15 @@ internal sealed class TransactionStateMachine(
                 .ToList()
         );
 
+    /// <summary>The partitions that lack the marker of a commit, each with the end of the record that has decided it.</summary>
+    public Decision<List<(long, TopicPartition)>?> ListUnmarked() =>
+        (
+            from entry in Table.All
+            where entry.Transaction.State == TransactionState.PrepareCommit
+            from partition in entry.Unmarked
+            select (entry.EndOffset, partition)
+        ).ToList();
+
     /// <summary>The reply depends on nothing, so metrics do not wait for replicas.</summary>
     public Decision<TransactionFigures?> Count() =>
         new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), WallClockMs)) { DependsOnOffset = 0 };

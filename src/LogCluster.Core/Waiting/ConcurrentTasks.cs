@@ -1,3 +1,6 @@
+using System.Collections.Concurrent;
+using System.Runtime.ExceptionServices;
+
 namespace LogCluster.Core.Waiting;
 
 /// <summary>Waits for several tasks on the caller's scheduler, which <c>Task.WhenAll</c> may leave.</summary>
@@ -10,5 +13,30 @@ public static class ConcurrentTasks
         foreach (var task in tasks.ToList())
             results.Add(await task);
         return results;
+    }
+
+    /// <summary>
+    /// Works on the items in their order, on so many at a time. After a failure it begins no further one, and throws when all have ended.
+    /// </summary>
+    public static async Task ForEachAsync<T>(this IEnumerable<T> items, int countMax, Func<T, Task> work)
+    {
+        var waiting = new ConcurrentQueue<T>(items);
+        var failures = await Enumerable.Range(0, Math.Min(countMax, waiting.Count)).Select(_ => WorkAsync()).InOrderAsync();
+        failures.Find(failure => failure is not null)?.Throw();
+
+        async Task<ExceptionDispatchInfo?> WorkAsync()
+        {
+            try
+            {
+                while (waiting.TryDequeue(out var item))
+                    await work(item);
+                return null;
+            }
+            catch (Exception e)
+            {
+                waiting.Clear();
+                return ExceptionDispatchInfo.Capture(e);
+            }
+        }
     }
 }

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
 using LogCluster.Protocol;
@@ -13,6 +14,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// registered voters and names the active one, for clients of <c>bootstrap.controllers</c> (KIP-919).
 /// </summary>
 /// <param name="manageAmqp">Serves a call of the management API of AMQP, given its method, its path and its body.</param>
+/// <param name="serveBackup">Authorizes and serves a call about backups.</param>
 public sealed class DescribeClusterHandler(
     MetadataCache metadata,
     RaftDriver raft,
@@ -20,6 +22,7 @@ public sealed class DescribeClusterHandler(
     TrafficHistory traffic,
     ControllerPrograms programs,
     Func<Caller, string, string, ReadOnlyMemory<byte>, Task<(int Status, ReadOnlyMemory<byte> Json)>> manageAmqp,
+    Func<Sender, DescribeClusterRequest, Task<byte[]>> serveBackup,
     string clusterId,
     bool isController
 ) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
@@ -42,6 +45,8 @@ public sealed class DescribeClusterHandler(
     {
         if (request.EndpointType != OwnEndpointType)
             return Reject(request.EndpointType, context.Version);
+        if (!isController && !(request.Backup.IsEmpty && request.BackupStep.IsEmpty))
+            return new() { ClusterId = clusterId, Backup = await serveBackup(context.Sender, request) };
         // The buffer of the request goes back at the first wait. A body that is cut off here is refused, since it is no JSON.
         var body = request.AmqpBody[..Math.Min(request.AmqpBody.Length, AmqpBodyBytesMax)].ToArray();
         var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = clusterId };

@@ -199,7 +199,10 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         );
 
     private static Fault? CheckAccess(RequestedChange change, Access access) =>
-        access.Check(AclOperation.AlterConfigs, change.Resource.Protected) ?? access.CheckAddedWork(change.Resource, [.. change.Added]);
+        access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
+        ?? access.CheckAddedWork(change.Resource, [.. change.Added])
+        // The place of the backup gets all records of the cluster.
+        ?? (change.Added.Any(setting => BackupKeys.IsOfBackup(setting.Key)) ? access.Check(AclOperation.Alter, Resource.Cluster) : null);
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
     {

@@ -28,7 +28,9 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
         var image = metadata.Current;
         var names =
             request.Topics.Count == 0
-                ? image.Topics.Keys.Where(name => context.Access.Allows(AclOperation.Describe, Resource.Topic(name)))
+                ? image.Topics.Keys.Where(name =>
+                    !image.IsRestoring(name) && context.Access.Allows(AclOperation.Describe, Resource.Topic(name))
+                )
                 : request.Topics.Select(topic => topic.Name).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
         var cursor = request.Cursor;
         if (cursor is not null && FaultOf(cursor, request) is { } fault)
@@ -45,7 +47,7 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
             }
 
             var operations = context.Access.OperationsOn(Resource.Topic(name));
-            if (image.FindTopic(name) is not { } topic)
+            if (image.FindTopic(name) is not { } topic || image.IsRestoring(name))
             {
                 unknown.Add(Unknown(name, operations));
                 continue;

@@ -60,7 +60,9 @@ public sealed class MetadataHandler(
             ?
             [
                 .. image
-                    .Topics.Values.Where(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)))
+                    .Topics.Values.Where(topic =>
+                        !image.IsRestoring(topic.Name) && access.Allows(AclOperation.Describe, Resource.Topic(topic.Name))
+                    )
                     .Select(topic => Describe(image, topic)),
             ]
             :
@@ -115,10 +117,11 @@ public sealed class MetadataHandler(
         var byId = wanted.Name is null || !wanted.TopicId.IsZero;
         var topic = byId ? image.FindTopic(wanted.TopicId) : image.FindTopic(wanted.Name!);
         var denial = context.Access.CheckTopic(AclOperation.Describe, byId, wanted.TopicId, wanted.Name);
-        if (topic is not null && denial is null)
+        if (topic is not null && denial is null && !image.IsRestoring(topic.Name))
             return Describe(image, topic);
         var error =
             byId ? ErrorCode.UnknownTopicId
+            : topic is not null ? ErrorCode.LeaderNotAvailable
             : TopicNames.FaultOf(wanted.Name!) is not null ? ErrorCode.InvalidTopicException
             : failures is not null && failures.TryGetValue(wanted.Name!, out var failure) ? failure
             : ErrorCode.UnknownTopicOrPartition;

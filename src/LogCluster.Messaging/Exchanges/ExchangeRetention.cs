@@ -98,9 +98,9 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
 
     private static long FirstRetainedOffsetOf(Partition partition, ExchangeServices services)
     {
-        var highWatermark = partition.HighWatermark.Current;
-        var offset = partition.Log.Retention.FirstRetainedOffset(highWatermark, services.Runtime.WallClockMs);
-        return EndsEarly(partition, services) ? Math.Max(offset, Math.Min(partition.Log.View.ActiveBaseOffset, highWatermark)) : offset;
+        var endOffset = partition.RemovableEndOffset;
+        var offset = partition.Log.Retention.FirstRetainedOffset(endOffset, services.Runtime.WallClockMs);
+        return EndsEarly(partition, services) ? Math.Max(offset, Math.Min(partition.Log.View.ActiveBaseOffset, endOffset)) : offset;
     }
 
     private static void DeleteBelow(Partition partition, long offset)

@@ -85,7 +85,10 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
     private void Follow(TopicIdPartition id, PartitionImage? placed)
     {
         var running = _drivers.GetValueOrDefault(id);
-        var led = !_isStopped && placed?.Leader == self ? partitions.Find(id.TopicId, id.Partition) : null;
+        var led =
+            !_isStopped && placed?.Leader == self && partitions.Find(id.TopicId, id.Partition) is { Settings.IsRestoring: false } found
+                ? found
+                : null;
         if (running is not null && running.Partition == led && running.Epoch == placed!.LeaderEpoch)
             return;
         running?.Close();

@@ -96,6 +96,9 @@ public sealed class DeliveryWindow
 
     public QueueSettings Settings { get; set; }
 
+    /// <summary>No time to live counts, because the records were restored from a backup.</summary>
+    public bool SuspendsExpiry { get; init; }
+
     public MemberLocks Members { get; }
 
     public ConsumerHolds Consumers { get; }
@@ -504,7 +507,7 @@ public sealed class DeliveryWindow
     {
         var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
         var startMs = record.Facts.TimestampMs;
-        return startMs < 0 || ttlMs >= long.MaxValue - ArrivalMs - startMs
+        return SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ArrivalMs - startMs
             ? long.MaxValue
             : startMs + ttlMs + (Consumers.IsWaiting ? ArrivalMs : 0);
     }

@@ -455,7 +455,8 @@ public sealed class SharePartition : IOffsetWaiter
     }
 
     /// <summary>The group has other settings for the records that enter the window.</summary>
-    private bool IsOutdated(DeliveryWindow window) => Group.Settings.Scan != window.Settings.Scan;
+    private bool IsOutdated(DeliveryWindow window) =>
+        Group.Settings.Scan != window.Settings.Scan || Source.Settings.SuspendsExpiry != window.SuspendsExpiry;
 
     /// <summary>An outdated window is loaded again, but only when its locks have ended, because they may not be stored.</summary>
     private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { Members.HeldCount: 0, HasChanges: false };

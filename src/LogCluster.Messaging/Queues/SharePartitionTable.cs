@@ -52,7 +52,11 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             if (known is { IsClosed: false })
                 return known;
             known?.Close();
-            if (_isStopped || partitions.Find(key.Partition.TopicId, key.Partition.Partition) is not { CanAppend: true } partition)
+            if (
+                _isStopped
+                || partitions.Find(key.Partition.TopicId, key.Partition.Partition)
+                    is not { CanAppend: true, Settings.IsRestoring: false } partition
+            )
                 return null;
             var queue = new SharePartition(queues?.Values.First().Group ?? new QueueGroup(key.GroupId, services), partition, services);
             _byGroup[key.GroupId] = queues ??= [];

@@ -124,6 +124,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         var window = new DeliveryWindow(state with { StartOffset = startOffset }, endOffset, settings, services.Rules, queue.Group)
         {
             Marks = settings.IsDeclared ? new(marks) : null,
+            SuspendsExpiry = queue.Source.Settings.SuspendsExpiry,
         };
         if (state.Notes?.InFlight is { } shipment && !shipment.DeadLetters.TrueForAll(letter => IsDone(letter.Offset)))
             window.Dead.InFlight = shipment;

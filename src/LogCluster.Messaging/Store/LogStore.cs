@@ -48,7 +48,7 @@ internal sealed class LogStore
     private long _countedBytes;
     private bool _wantsCheckpoint;
 
-    /// <param name="belowOffset">Ignores the commits from here on. Such a store is only for reading.</param>
+    /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
     public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;

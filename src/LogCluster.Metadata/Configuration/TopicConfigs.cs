@@ -19,7 +19,10 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             .Of(ConfigScope.Topic)
             .Where(definition => !definition.IsInternal)
             .Where(definition => overrides.ContainsKey(ExchangeSettings.TypeKey) || !IsOfExchange(definition.Name))
-            .Where(definition => definition.Name != "amqp.queue.id" || overrides.ContainsKey(definition.Name))
+            .Where(definition =>
+                definition.Name is not ("amqp.queue.id" or "restore.source" or "restore.incomplete")
+                || overrides.ContainsKey(definition.Name)
+            )
             .Concat(PortableTopicKeys.OfOtherVersions.Where(definition => overrides.ContainsKey(definition.Name)));
 
     public string? Text(string key) => Effective(key).Value;

@@ -56,6 +56,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 values[config.Name] = config.Value!;
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
             TieredTopics.KeepCopyId(image.ConfigsOf(resource), values);
+            BackupKeys.Keep(image.ConfigsOf(resource), values);
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
                 : Change(resource, values, named: [], isIncremental: false);
@@ -85,6 +86,8 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return fault;
         if (!isOfNode && QueueResources.FaultOfChange(image, resource, values, namesRemovals: isIncremental) is { } harm)
             return harm;
+        if (!isOfNode && BackupKeys.FaultOfChange(image.ConfigsOf(resource), values) is { } forged)
+            return forged;
         // An appended list may be too long for a record.
         if (values.FirstOrDefault(pair => Encoding.UTF8.GetByteCount(pair.Value) > WireLimits.StringBytesMax).Key is { } tooLong)
             return new Fault(

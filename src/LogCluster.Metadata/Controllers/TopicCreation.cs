@@ -78,6 +78,8 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, misuse);
         if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
             return Reject(topic, forged);
+        if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)
+            return Reject(topic, reserved);
         if (_exchanges.Add(topic.Name, OverridesOf(topic)) is { } badExchange)
             return Reject(topic, badExchange);
         if (PlacementOf(topic, out var placement) is { } badPlacement)

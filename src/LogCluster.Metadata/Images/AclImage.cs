@@ -45,7 +45,7 @@ public sealed class AclImage
             PermissionType = (sbyte)acl.Permission,
         };
 
-    private static Acl AclOf(AccessControlEntryRecord record) =>
+    public static Acl AclOf(AccessControlEntryRecord record) =>
         new(
             (ResourceType)record.ResourceType,
             record.ResourceName,

@@ -14,6 +14,9 @@ namespace LogCluster.Metadata.Images;
 /// </summary>
 public sealed record MetadataImage
 {
+    public const string RestoreSourceKey = "restore.source";
+    public const string RestoreIncompleteKey = "restore.incomplete";
+
     public static MetadataImage Empty { get; } = new();
 
     /// <summary>The offset of the first record that is not in the image.</summary>
@@ -92,6 +95,12 @@ public sealed record MetadataImage
     /// <summary>Whether an operator has stopped the consumers of a group.</summary>
     public bool IsHeld(string groupId) =>
         ConfigsOf(new(ConfigResource.GroupType, groupId)).TryGetValue(GroupSample.HeldKey, out var text) && bool.Parse(text);
+
+    /// <summary>True for a topic that clients must not see yet, because a restore is still filling it.</summary>
+    public bool IsRestoring(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(RestoreIncompleteKey);
+
+    /// <summary>The point from which a topic was restored; null for any other topic, and once an operator has released it.</summary>
+    public string? RestoreSourceOf(string topic) => ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(RestoreSourceKey);
 
     public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
 }

@@ -13,7 +13,11 @@ public static class MetadataImageRecords
     /// <summary>The setting that marks a cluster as a copy of another one with the same bucket.</summary>
     public const string CopyIdKey = "logcluster.remote.log.storage.copy.id";
 
-    private const long ProducerIdLeap = 1_000_000_000_000;
+    /// <summary>The setting that names the folder of a cluster's backup.</summary>
+    public const string BackupIdKey = "logcluster.backup.id";
+
+    /// <summary>More producer ids than a cluster can have given out after the last record that is known of it.</summary>
+    public const long ProducerIdLeap = 1_000_000_000_000;
 
     /// <summary>Creates the records lazily, because an image may be of any size.</summary>
     public static IEnumerable<IMetadataRecord> Of(MetadataImage image)
@@ -109,6 +113,8 @@ public static class MetadataImageRecords
             );
         }
 
+        // It must not write into the backup of its source either.
+        builder.Apply(ConfigResource.AllBrokers.ToRecord(BackupIdKey, null));
         return Of(builder.Build(image.NextOffset));
     }
 

@@ -61,9 +61,12 @@ public sealed class QuotaImage
     {
         if (record is not ClientQuotaRecord quota)
             return this;
-        var key = (QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName))), quota.Key);
+        var key = (EntityOf(quota), quota.Key);
         return new(quota.Remove ? _rates.Remove(key) : _rates.SetItem(key, quota.Value));
     }
+
+    public static QuotaEntity EntityOf(ClientQuotaRecord quota) =>
+        QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName)));
 
     /// <summary>The records for a snapshot.</summary>
     public IEnumerable<IMetadataRecord> Records() => All.Select(quota => RecordOf(quota.Entity, quota.Key, quota.Rate));

@@ -23,6 +23,7 @@ public static class NodeClientIds
         "exchanges-",
         "amqp-links-",
         "amqp-writes-",
+        "backup-",
         "stop check-",
     ];
 

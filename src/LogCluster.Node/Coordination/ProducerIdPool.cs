@@ -43,14 +43,28 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
         return _block.FirstId + _used++;
     }
 
-    private async Task<ProducerIdBlock?> TryAllocateAsync()
+    /// <summary>From now on neither this broker nor the controller gives out a lower id. False while no controller agrees.</summary>
+    public async Task<bool> TrySkipToAsync(long firstIdMin)
+    {
+        using var turn = await _lock.AcquireAsync();
+        if (_block.FirstId < firstIdMin && await TryAllocateAsync(firstIdMin) is { } block)
+            (_block, _used) = (block, 0);
+        return _block.FirstId >= firstIdMin;
+    }
+
+    private async Task<ProducerIdBlock?> TryAllocateAsync(long firstIdMin = 0)
     {
         if (Controller is null)
             return null;
         try
         {
             var response = await Controller.AllocateProducerIdsAsync(
-                new AllocateProducerIdsRequest { BrokerId = self.Value, BrokerEpoch = brokerEpoch() }
+                new AllocateProducerIdsRequest
+                {
+                    BrokerId = self.Value,
+                    BrokerEpoch = brokerEpoch(),
+                    FirstIdMin = firstIdMin,
+                }
             );
             return response.ErrorCode == ErrorCode.None ? new ProducerIdBlock(response.ProducerIdStart, response.ProducerIdLen) : null;
         }

@@ -152,7 +152,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         try
         {
-            return CompactionRange.Find(partition.Log, partition.HighWatermark.Current, wallClockMs);
+            return CompactionRange.Find(partition.Log, partition.RemovableEndOffset, wallClockMs);
         }
         catch (Exception e)
         {

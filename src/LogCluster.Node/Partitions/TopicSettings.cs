@@ -25,6 +25,7 @@ public static class TopicSettings
 
         // Without its records the segments in the bucket cannot be found. Ours have no keys, so a compacted one refuses them.
         var listsSegments = named.Name == TieredTopics.MetadataTopic;
+        var isRestored = topic.RestoreSource is { Length: > 0 };
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -33,10 +34,10 @@ public static class TopicSettings
             SegmentJitterMs = topic.SegmentJitterMs,
             IndexBytesMax = topic.SegmentIndexBytes,
             IndexIntervalBytes = topic.IndexIntervalBytes,
-            RetentionMs = topic.RetentionMs,
-            RetentionBytes = topic.RetentionBytes,
+            RetentionMs = isRestored ? -1 : topic.RetentionMs,
+            RetentionBytes = isRestored ? -1 : topic.RetentionBytes,
             DeletesByRetention = exchange is null && !listsSegments && topic.HasPolicy("delete"),
-            Compacts = compacts && !listsSegments,
+            Compacts = compacts && !listsSegments && !isRestored,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
             MinCompactionLagMs = topic.MinCompactionLagMs,
             MaxCompactionLagMs = topic.MaxCompactionLagMs,
@@ -67,6 +68,9 @@ public static class TopicSettings
         return new PartitionSettings(log, validation, topic.MinInsyncReplicas)
         {
             Rule = ruleOf(named, topic, image.Owners),
+            IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image),
+            IsRestoring = topic.RestoreIncomplete,
+            SuspendsExpiry = isRestored,
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)
                 : ThrottledPartitions.All,

@@ -64,6 +64,9 @@ public sealed record NodeBudgets(
     /// <summary>For what was downloaded from the bucket. When it is used up, readers of old records take turns.</summary>
     public required MemoryBudget Downloads { get; init; }
 
+    /// <summary>For records on their way into a backup, or out of it. When it is used up, the transfers take turns.</summary>
+    public required MemoryBudget Backup { get; init; }
+
     /// <summary>For groups, their members and their offsets. When it is used up, clients get no new groups.</summary>
     public required MemoryBudget Groups { get; init; }
 
@@ -86,6 +89,7 @@ public sealed record NodeBudgets(
             AmqpTemporary,
             AmqpObjects,
             Downloads,
+            Backup,
             Groups,
             Groups.Spare!,
         ];
@@ -116,6 +120,7 @@ public sealed record NodeBudgets(
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             Downloads = new("downloads from the bucket", Math.Min(ResponseBytesMax, memoryBytes / 8)),
+            Backup = new("backup", memoryBytes / 16),
             Groups = new("groups", memoryBytes / 4) { Spare = new("growth of groups", memoryBytes / 16) },
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),

@@ -82,8 +82,8 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
     {
         if (!IsServed(config))
             return null;
-        var place = config.RemoteLogStorageUrl is { Length: > 0 } url ? FromUrl(url) : FromPlugIn(config);
-        return place with
+        var place = PlaceOf(config);
+        return new(place.S3, place.Directory, place.KeyPrefix)
         {
             Directory = place.Directory is null ? null : NodeSettings.FullPathOf(place.Directory, baseDirectory),
             S3 = place.S3 is null
@@ -101,43 +101,26 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         };
     }
 
-    private static BucketSettings FromUrl(string text)
+    private static BucketAddress PlaceOf(NodeConfig config)
     {
-        if (!text.Contains("://", StringComparison.Ordinal))
-            return new(S3: null, text, "");
-        if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url is not ({ Scheme: "s3", Host.Length: > 0 } or { Scheme: "file" }))
-            throw new BrokerConfigurationException($"{UrlKey} must be s3://BUCKET/PREFIX, or a directory.");
-        if (url.IsFile)
-            return new(S3: null, url.LocalPath, "");
-        // A secret key may have a slash, and would then pass for a part of the prefix.
-        if (text.Contains('@', StringComparison.Ordinal))
-            throw new BrokerConfigurationException($"{UrlKey} must have no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
-        var (endpoint, region) = ((Uri?)null, (string?)null);
-        foreach (var option in url.Query.TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries))
+        try
         {
-            switch (option.Split('=', 2))
-            {
-                case ["endpoint", var value]:
-                    endpoint = EndpointOf(Uri.UnescapeDataString(value), $"The endpoint in {UrlKey}");
-                    break;
-                case ["region", var value]:
-                    region = value;
-                    break;
-                default:
-                    throw new BrokerConfigurationException($"{UrlKey} takes only the options endpoint and region.");
-            }
+            return config.RemoteLogStorageUrl is { Length: > 0 } url ? BucketAddress.Parse(url, UrlKey) : FromPlugIn(config);
         }
-
-        var prefix = Uri.UnescapeDataString(url.AbsolutePath).Trim('/');
-        return new(new(url.Host, endpoint, region, UsesPathStyle: endpoint is not null), Directory: null, prefix is "" ? "" : prefix + '/');
+        catch (FormatException e)
+        {
+            throw new BrokerConfigurationException(e.Message);
+        }
     }
 
-    private static BucketSettings FromPlugIn(NodeConfig config)
+    private static BucketAddress FromPlugIn(NodeConfig config)
     {
         var prefix = Of(config, "key.prefix") ?? "";
         if (BackendOf(config) == "FileSystemStorage")
             return new(S3: null, Required("storage.root"), prefix);
-        var endpoint = Of(config, "storage.s3.endpoint.url") is { } url ? EndpointOf(url, PlugInPrefix + "storage.s3.endpoint.url") : null;
+        var endpoint = Of(config, "storage.s3.endpoint.url") is { } url
+            ? BucketAddress.EndpointOf(url, PlugInPrefix + "storage.s3.endpoint.url")
+            : null;
         var usesPathStyle = IsOn(config, "storage.s3.path.style.access.enabled");
         return new(
             new(Required("storage.s3.bucket.name"), endpoint, Of(config, "storage.s3.region"), usesPathStyle),
@@ -147,11 +130,6 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
 
         string Required(string key) => Of(config, key) ?? throw new BrokerConfigurationException($"{PlugInPrefix}{key} is missing.");
     }
-
-    private static Uri EndpointOf(string text, string name) =>
-        Uri.TryCreate(text, UriKind.Absolute, out var url) && url is { Scheme: "http" or "https", UserInfo: "" }
-            ? url
-            : throw new BrokerConfigurationException($"{name} must be http://HOST:PORT or https://HOST:PORT.");
 
     private static string? BackendOf(NodeConfig config) => Of(config, "storage.backend.class")?.Split('.')[^1];
 
@@ -166,5 +144,5 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         : throw new BrokerConfigurationException($"{key} must be a number above 0.");
 
     /// <summary>The address, without credentials.</summary>
-    public override string ToString() => $"{S3?.ToString() ?? Directory}/{KeyPrefix}".TrimEnd('/');
+    public override string ToString() => new BucketAddress(S3, Directory, KeyPrefix).ToString();
 }

@@ -182,7 +182,9 @@ internal sealed class QueueLeader
 
     private void FollowOptions()
     {
-        var expiresMs = (_topology.OptionsOf(_queue.Id) ?? _queue.Options).ExpiresMs;
+        var expiresMs = _node.Image.RestoreSourceOf(_queue.Record.Topic) is not null
+            ? null
+            : (_topology.OptionsOf(_queue.Id) ?? _queue.Options).ExpiresMs;
         if (expiresMs != _expiresMs)
             (_expiresMs, _usedMs) = (expiresMs, _node.MonotonicMs);
     }

@@ -119,7 +119,7 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
         finished = node.Rules.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
         var wallClockMs = node.Runtime.WallClockMs;
         var limits = new FinishedLimits(
-            partition.HighWatermark.Current,
+            partition.RemovableEndOffset,
             wallClockMs,
             KeptAfterMs: wallClockMs - keepMs,
             () => IsShortOfSpace(partition),

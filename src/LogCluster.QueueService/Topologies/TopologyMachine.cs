@@ -79,10 +79,12 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             Write(changed.Id, changed);
         }
 
-        if (!queue.Id.IsZero || State.FindQueue(queue.VirtualHost, queue.Name) is not null)
+        // A restore has made the topic and the group first, and they have the id.
+        var isRestored = !queue.Id.IsZero && queue.Phase == (sbyte)QueuePhase.Creating && State.Find(queue.Id) is null;
+        if (!(queue.Id.IsZero || isRestored) || State.FindQueue(queue.VirtualHost, queue.Name) is not null)
             return null;
         queue = CopyOf(queue);
-        queue.Id = node.NewId();
+        queue.Id = isRestored ? queue.Id : node.NewId();
         queue.Phase = (sbyte)(queue.Topic.Length == 0 ? QueuePhase.Ready : QueuePhase.Creating);
         return Create(queue.Id, queue.Owner, queue);
     }

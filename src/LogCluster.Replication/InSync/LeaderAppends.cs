@@ -63,7 +63,7 @@ public sealed class LeaderAppends
     {
         if (_partition.IsClosed)
             return ProduceResult.Refused(ErrorCode.UnknownTopicOrPartition);
-        if (_partition.Leader is not { } leader)
+        if (_partition.Leader is not { } leader || _partition.Settings.IsRestoring)
             return Postpone(NoLeader);
         if (acks == -1 && !HasEnoughReplicas(leader, leader.InSync.Members.Length))
             return Postpone(ErrorCode.NotEnoughReplicas);
@@ -208,6 +208,9 @@ public sealed class LeaderAppends
             return ProduceResult.Refused(NoLeader);
         if (!HasEnoughReplicas(leader, leader.InSync.Members.Length))
             return ProduceResult.Refused(ErrorCode.NotEnoughReplicas);
+        // The transaction has written to a deleted topic of this name. Its marker would take the offset of a restored record.
+        if (_partition.Settings.IsRestoring)
+            return new ProduceResult(ErrorCode.None, null, -1, -1, -1, -1) { LeaderEpoch = leader.Epoch };
         using var batch = new RecordBatchBuilder(capacityBytes: 128);
         marker.End.AppendTo(batch, marker.ProducerId, marker.ProducerEpoch, _context.WallClockMs);
         try
@@ -305,6 +308,13 @@ public sealed class LeaderAppends
             return NoLeader;
         return HasEnoughReplicas(leader, leader.InSync.MaximalCount) ? ErrorCode.None : ErrorCode.NotEnoughReplicasAfterAppend;
     }
+
+    /// <summary>
+    /// Appends batches of a backup, which have their offsets and this epoch already. Errors: NOT_LEADER_OR_FOLLOWER, and
+    /// OFFSET_OUT_OF_RANGE below the log end offset. Throws <see cref="IOException"/>.
+    /// </summary>
+    public ErrorCode AppendRestored(Memory<byte> batches, LeaderEpoch epoch) =>
+        _partition.AppendAsLeader(batches, epoch, AppendOrigin.Replication, _context.WallClockMs).Error;
 
     /// <summary>True while this node leads this epoch and its log accepts appends.</summary>
     public bool CanAppendAs(LeaderEpoch epoch) => _partition.CanAppend && _partition.Leader?.Epoch == epoch;

@@ -26,6 +26,7 @@ public sealed class Partition
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
+    private long _backedUpOffset;
 
     /// <param name="highWatermark">As of the last checkpoint; the log may have been truncated or deleted past it since.</param>
     public Partition(
@@ -106,6 +107,16 @@ public sealed class Partition
     public OffsetMonitor HighWatermark { get; }
 
     public long LastStableOffset => Log.LastStableOffset(HighWatermark.Current);
+
+    /// <summary>The backup needs no record below this offset from this replica. It is 0 after a start, until the next point.</summary>
+    public long BackedUpOffset
+    {
+        get => Volatile.Read(ref _backedUpOffset);
+        set => Volatile.Write(ref _backedUpOffset, value);
+    }
+
+    /// <summary>Retention and compaction may work below this offset.</summary>
+    public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, BackedUpOffset) : HighWatermark.Current;
 
     /// <summary>True while this node leads the partition and its log accepts appends.</summary>
     public bool CanAppend => !_isClosed && Leader is not null && !Log.IsFailed;
@@ -267,6 +278,7 @@ public sealed class Partition
     /// Appends a batch as the leader of this epoch; NOT_LEADER_OR_FOLLOWER when the epoch has ended. Throws <see cref="IOException"/>, and
     /// then nothing was appended.
     /// </summary>
+    /// <param name="origin">With <see cref="AppendOrigin.Replication"/> the batches keep their offsets.</param>
     /// <param name="verify">Called right before the append, under the same lock. An error refuses the batch.</param>
     internal AppendResult AppendAsLeader(
         Memory<byte> batch,
@@ -287,7 +299,10 @@ public sealed class Partition
                 return AppendResult.Refused(refusal);
             try
             {
-                appended = Log.AppendAsLeader(batch, epoch, origin, wallClockMs);
+                appended =
+                    origin == AppendOrigin.Replication
+                        ? Log.AppendAsFollower(batch, wallClockMs)
+                        : Log.AppendAsLeader(batch, epoch, origin, wallClockMs);
             }
             catch (IOException e)
             {
@@ -404,6 +419,8 @@ public sealed class Partition
             var target = offset == RecordDeletion.UpToHighWatermark ? highWatermark : offset;
             if (target < 0 || target > highWatermark)
                 return (ErrorCode.OffsetOutOfRange, offset, null);
+            if (cause is not (RemovalCause.Request or RemovalCause.Leader))
+                target = Math.Min(target, RemovableEndOffset);
             try
             {
                 var refused = Log.Retention.AdvanceLogStartOffset(target, cause);
@@ -426,7 +443,8 @@ public sealed class Partition
     /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
     public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false)
     {
-        var deleted = Log.Retention.DeleteOldSegments(HighWatermark.Current, wallClockMs, isShortOfSpace);
+        var endOffset = Math.Min(HighWatermark.Current, Math.Max(RemovableEndOffset, Log.LogStartOffset));
+        var deleted = Log.Retention.DeleteOldSegments(endOffset, wallClockMs, isShortOfSpace);
         if (deleted > 0)
             NotifyWatches();
         return deleted;

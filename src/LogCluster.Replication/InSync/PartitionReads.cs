@@ -37,6 +37,8 @@ public sealed class PartitionReads
     {
         if (Check(currentEpoch, alsoFromFollower) is var fault and not ErrorCode.None)
             return PartitionRead.Failed(fault);
+        if (_partition.Settings.IsRestoring)
+            return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         var highWatermark = _partition.HighWatermark.Current;
         var lastStableOffset = Log.LastStableOffset(highWatermark);
         var end = _context.Rules.ReadEnd(readCommitted, highWatermark, lastStableOffset);
@@ -189,6 +191,8 @@ public sealed class PartitionReads
         CancellationToken cancellation = default
     )
     {
+        if (_partition.Settings.IsRestoring && !forReplica)
+            return (ErrorCode.NotLeaderOrFollower, null);
         var highWatermark = _partition.HighWatermark.Current;
         var limit =
             forReplica ? Log.LogEndOffset

@@ -17,6 +17,15 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>A further check of each batch before its append. Null on ordinary topics, which take every valid batch.</summary>
     public IRecordRule? Rule { get; init; }
 
+    /// <summary>A backup copies the log, so records stay until it has them; see <see cref="Partition.BackedUpOffset"/>.</summary>
+    public bool IsBackedUp { get; init; }
+
+    /// <summary>A restore is filling the log. For clients it has no leader.</summary>
+    public bool IsRestoring { get; init; }
+
+    /// <summary>The log was restored, and no record expires until an operator agrees.</summary>
+    public bool SuspendsExpiry { get; init; }
+
     public static PartitionSettings Default { get; } = new(LogConfig.Default, BatchValidationOptions.Default, 1);
 }
 

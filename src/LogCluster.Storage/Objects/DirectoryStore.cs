@@ -49,6 +49,15 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         return file.Read(position, destination.Span);
     }
 
+    public async Task<List<string>> ListAsync(string prefix, CancellationToken cancellation)
+    {
+        await Task.Yield();
+        var directory = Path.GetDirectoryName(PathOf(prefix + "any"))!;
+        return disk.DirectoryExists(directory)
+            ? [.. disk.ListFiles(directory), .. disk.ListDirectories(directory).Select(name => name + '/')]
+            : [];
+    }
+
     public async Task DeleteAsync(string key, CancellationToken cancellation)
     {
         await Task.Yield();

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
 using LogCluster.Node.Settings;
 using LogCluster.Storage.Objects;
 using LogCluster.Tiering.Segments;
@@ -166,29 +167,4 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
     }
 
     public void Dispose() => _stop.Cancel();
-
-    /// <summary>
-    /// Spaces transfers, so that each waits for the time that those before it have taken at the rate. A new rate ends those waits.
-    /// </summary>
-    private sealed class Pacer(Func<long> bytesPerSecond, TimeProvider time)
-    {
-        private const int CheckIntervalMs = 1_000;
-
-        private readonly Lock _lock = new();
-        private (long Rate, double FreeAtMs) _last;
-
-        public async Task PayAsync(int bytes, CancellationToken cancellation)
-        {
-            var rate = bytesPerSecond();
-            double dueMs;
-            lock (_lock)
-            {
-                dueMs = Math.Max(time.MonotonicMs(), _last.Rate == rate ? _last.FreeAtMs : double.MinValue);
-                _last = (rate, dueMs + (bytes * 1000.0 / rate));
-            }
-
-            while (dueMs - time.MonotonicMs() is >= 1 and var waitMs && bytesPerSecond() == rate)
-                await Task.Delay(TimeSpan.FromMilliseconds(Math.Min(waitMs, CheckIntervalMs)), time, cancellation);
-        }
-    }
 }

@@ -16,6 +16,7 @@ internal static class ConsoleApi
         var api = app.MapGroup("/api").WithTags("console");
         new SessionApi(sessions, settings).Map(api);
         ClusterApi.Map(api);
+        BackupApi.Map(api);
         BrokerApi.Map(api);
         PartitionApi.Map(api);
         TopicListApi.Map(api);
@@ -77,6 +78,7 @@ internal enum Exemption
 [JsonSerializable(typeof(View<GroupDetails>))]
 [JsonSerializable(typeof(View<GroupRow[]>))]
 [JsonSerializable(typeof(View<NodeList>))]
+[JsonSerializable(typeof(View<BackupView>))]
 [JsonSerializable(typeof(View<QuotaRow[]>))]
 [JsonSerializable(typeof(View<RecordList>))]
 [JsonSerializable(typeof(View<TopicDetails>))]

@@ -77,6 +77,18 @@ public sealed class SimulatedBucket(SimulatedWorld world)
             return count;
         }
 
+        public async Task<List<string>> ListAsync(string prefix, CancellationToken cancellation)
+        {
+            var names = new List<string>();
+            var below =
+                from key in bucket.Objects.Keys
+                where key.StartsWith(prefix, StringComparison.Ordinal)
+                let slash = key.IndexOf('/', prefix.Length)
+                select key[prefix.Length..(slash < 0 ? key.Length : slash + 1)];
+            await CallAsync(prefix, isChange: false, () => names.AddRange(below.Distinct(StringComparer.Ordinal)), cancellation);
+            return names;
+        }
+
         public Task DeleteAsync(string key, CancellationToken cancellation) =>
             CallAsync(key, isChange: true, () => bucket.Objects.Remove(key), cancellation);
 

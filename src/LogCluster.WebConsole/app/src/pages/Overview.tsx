@@ -40,6 +40,7 @@ export function Overview() {
         {health.data && <Checks checks={health.data.data!} />}
         {nodes.data && <Quorum voters={nodes.data.data!.voters} />}
       </div>
+      <Backup />
     </Page>
   );
 }
@@ -105,6 +106,27 @@ function WaitingLetters() {
         ))}
         {topics.length > letterTopicsMax && <Link href="/dead-letters">Show {plural(topics.length - letterTopicsMax, "more topic")}</Link>}
       </Notice>
+    )
+  );
+}
+
+const deletedTopicsMax = 10;
+
+function Backup() {
+  const backup = useLive(["backup"], () => api.GET("/api/backup"), slowRefreshMs).data?.data;
+  return (
+    backup &&
+    backup.state !== "unknown" && (
+      <Card title="Backup">
+        <p>
+          <Badge tone={backup.state === "on" ? "good" : "warn"}>{backup.state}</Badge> <WithCommand text={backup.text} />
+        </p>
+        {backup.deleted.slice(0, deletedTopicsMax).map(({ id, name, ageSeconds, bytes }) => (
+          <p key={id}>
+            {name} ({asSize(bytes)}) is deleted, and can come back as it was {asDuration(ageSeconds)} ago: <code>logctl restore topic {name}</code>
+          </p>
+        ))}
+      </Card>
     )
   );
 }

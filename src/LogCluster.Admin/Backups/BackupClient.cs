@@ -1,0 +1,139 @@
+using LogCluster.Admin.Connections;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+
+namespace LogCluster.Admin.Backups;
+
+/// <summary>
+/// Backups and restores (decision 0027). The brokers do the work; this finds their director and follows it. A description needs DESCRIBE
+/// on the cluster, and all else ALTER. Throws <see cref="AdminException"/>, also on Apache Kafka.
+/// </summary>
+public sealed class BackupClient(Cluster cluster)
+{
+    private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>One attempt, for a caller that has other things to show. Null if the cluster does not say.</summary>
+    public async Task<BackupResponse.BackupStatus?> TryDescribeAsync()
+    {
+        var (status, _) = await cluster.WithGapsAsync(async () =>
+        {
+            try
+            {
+                return (await AskAsync(new())).Status;
+            }
+            catch (Exception e) when (e is AdminException or IOException)
+            {
+                return null;
+            }
+        });
+        return status;
+    }
+
+    /// <summary>Makes a call, and repeats it through a change of the director. Each call may be repeated without harm.</summary>
+    public async Task<BackupResponse> CallAsync(BackupAction action, BackupRequest? request = null)
+    {
+        (request ??= new()).Action = (sbyte)action;
+        for (var delay = new RetryDelay(cluster.Time, cluster.Timeout); ; await delay.WaitAsync())
+        {
+            try
+            {
+                var response = await AskAsync(request);
+                if (response.ErrorCode == ErrorCode.None)
+                    return response;
+                if (!response.ErrorCode.IsRetriable() || delay.IsOver)
+                    throw new AdminException($"{RefusalOf(action)}: {response.ErrorMessage}.") { Error = response.ErrorCode };
+            }
+            catch (IOException) when (!delay.IsOver)
+            {
+                // Another broker takes over when this one is fenced.
+            }
+        }
+    }
+
+    /// <summary>Waits for a point that has all that is committed now. It fails when a problem has lasted for the timeout.</summary>
+    /// <param name="copyAgain">These topics are copied from their start.</param>
+    public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
+    {
+        var status = (await CallAsync(BackupAction.CopyNow, new() { Topics = [.. copyAgain] })).Status!;
+        for (var (askedMs, soundAt) = (status.WallClockMs, cluster.Time.GetTimestamp()); status.CompleteMs < askedMs; )
+        {
+            if (ProblemOf(status) is not { } problem)
+                soundAt = cluster.Time.GetTimestamp();
+            else if (cluster.Time.GetElapsedTime(soundAt) > cluster.Timeout)
+                throw new AdminException($"The backup is not complete: {problem}.");
+            await Task.Delay(PollPause, cluster.Time, cancellation);
+            status = (await CallAsync(BackupAction.Describe)).Status!;
+        }
+
+        return status;
+    }
+
+    /// <summary>Runs a restore to its end, and has a new director go on with it. A cancellation ends only the wait.</summary>
+    /// <param name="request">It gets the backup and the time of the preview, so the same point is restored.</param>
+    public async Task<BackupResponse.RestoreReport> RestoreAsync(
+        BackupRequest request,
+        BackupResponse.RestoreReport preview,
+        Action<BackupResponse.RestoreReport> onProgress,
+        CancellationToken cancellation
+    )
+    {
+        (request.BackupId, request.AtMs) = (preview.BackupId, preview.TimeMs);
+        var report = (await CallAsync(BackupAction.Restore, request)).Restore!;
+        while (report.IsRunning)
+        {
+            onProgress(report);
+            await Task.Delay(PollPause, cluster.Time, cancellation);
+            var next = (await CallAsync(BackupAction.DescribeRestore)).Restore;
+            if (next is { IsRunning: true } && next.RunId != report.RunId)
+                throw new AdminException("Another command has begun a restore, so this one stops watching.");
+            report = next?.RunId == report.RunId ? next : (await CallAsync(BackupAction.Restore, request)).Restore!;
+        }
+
+        return report;
+    }
+
+    /// <summary>The first reason why the backup lacks something, as the end of a sentence; null without one.</summary>
+    public static string? ProblemOf(BackupResponse.BackupStatus status) =>
+        status.Address.Length == 0
+            ? "it is off"
+            : status.Topics.Select(topic => topic.Problem).Prepend(status.Problem).FirstOrDefault(problem => problem.Length > 0);
+
+    /// <summary>By the clock of the cluster; null for the time -1.</summary>
+    public static double? AgeSecondsOf(BackupResponse.BackupStatus status, long timeMs) =>
+        timeMs < 0 ? null : Math.Max(0, status.WallClockMs - timeMs) / 1000.0;
+
+    private static string RefusalOf(BackupAction action) =>
+        action switch
+        {
+            BackupAction.Describe => "Cannot describe the backup",
+            BackupAction.Start or BackupAction.CopyNow => "Cannot back up",
+            BackupAction.Stop => "Cannot stop the backup",
+            BackupAction.CancelRestore => "Cannot cancel the restore",
+            BackupAction.Release => "Cannot release the topics",
+            _ => "Cannot restore",
+        };
+
+    private async Task<BackupResponse> AskAsync(BackupRequest request)
+    {
+        var response = await cluster.CallAnyAsync(any => AskAsync(any, request));
+        return
+            response.ErrorCode == ErrorCode.NotController
+            && (await cluster.DescribeAsync([])).Brokers.Values.FirstOrDefault() is { } director
+            ? await AskAsync(await cluster.ConnectAsync(director.Id), request)
+            : response;
+    }
+
+    private async Task<BackupResponse> AskAsync(BrokerConnection broker, BackupRequest request)
+    {
+        var timeout = (BackupAction)request.Action is BackupAction.Describe or BackupAction.DescribeRestore
+            ? (TimeSpan?)null
+            : 2 * cluster.Timeout;
+        using var response = await broker.SendAsync(
+            new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) },
+            timeout: timeout
+        );
+        return VersionPrefix.Decode<BackupResponse>(response.Body.Backup)
+            ?? throw new AdminException($"{broker.Address} has no backups: it is no broker of LogCluster, or an older one.");
+    }
+}

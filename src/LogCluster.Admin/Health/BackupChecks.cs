@@ -1,0 +1,28 @@
+using LogCluster.Admin.Backups;
+using LogCluster.Protocol;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Judges the backup, and what restores have left to do. Clients notice none of it, so each finding is a warning. Pure.</summary>
+public static class BackupChecks
+{
+    /// <summary>No findings for a cluster that uses neither.</summary>
+    public static (Finding? Summary, List<Finding> Problems) Of(BackupResponse.BackupStatus? status)
+    {
+        var problems = new List<Finding>();
+        if (status is null)
+            return (null, problems);
+        if (status.IsLate || status.Problem.Length > 0)
+            problems.Add(new Finding.BackupHeldUp(status.IsLate, BackupClient.ProblemOf(status)));
+        if (status.LacksCredentials)
+            problems.Add(new Finding.BackupWithoutKey());
+        if (status.Incomplete.Count > 0)
+            problems.Add(new Finding.RestoreIncomplete(status.Incomplete));
+        if (status.Unreleased.Count > 0)
+            problems.Add(new Finding.RestoreUnreleased(status.Unreleased));
+        return (status.Address.Length > 0 || problems.Count > 0 ? SummaryOf(status) : null, problems);
+    }
+
+    public static Finding SummaryOf(BackupResponse.BackupStatus status) =>
+        status.Address.Length == 0 ? new Finding.NoBackup() : new Finding.BackupAge(BackupClient.AgeSecondsOf(status, status.CompleteMs));
+}

@@ -1,0 +1,190 @@
+using LogCluster.Backup.Restoring;
+using LogCluster.Backup.Rounds;
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Coordination;
+using LogCluster.Rules;
+
+namespace LogCluster.Backup;
+
+/// <summary>Backups and restores on one broker: it serves the steps of the director, and on the director the operators. Thread-safe.</summary>
+public sealed class BackupService
+{
+    private const int KeyLengthMin = 16;
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+
+    private readonly BackupContext _node;
+    private readonly Authorizer _authorizer;
+    private readonly StepWorker _worker;
+    private readonly BackupDirector _backups;
+    private readonly RestoreDirector _restores;
+    private readonly BackupStatus _status;
+
+    /// <param name="openRouter">Opens connections to the other brokers, with a timeout. The caller closes them.</param>
+    public BackupService(BackupContext node, Authorizer authorizer, Func<TimeSpan, LeaderRouter> openRouter)
+    {
+        (_node, _authorizer, _worker) = (node, authorizer, new(node));
+        var steps = new StepSender(node, _worker, openRouter);
+        (_backups, _restores) = (new(node, steps), new(node, steps));
+        _status = new(node, _backups);
+    }
+
+    /// <summary>The age of the last complete point; null unless this broker directs a backup.</summary>
+    public long? AgeMs => _node.IsDirector && _node.Address.Length > 0 ? _status.AgeMs : null;
+
+    /// <summary>Runs the rounds until the node stops. Call it once the backup is on.</summary>
+    public async Task RunAsync()
+    {
+        var watching = _node.Runtime.Loops.RunAsync("watch of the backup", WatchAsync);
+        await _node.Runtime.Loops.RunAsync("backup", _backups.RunAsync);
+        await watching;
+    }
+
+    /// <summary>Takes a step for the director, which needs CLUSTER_ACTION.</summary>
+    public async Task<BackupStepResult> ServeAsync(Sender sender, BackupStep step) =>
+        _authorizer.AccessOf(sender).Check(AclOperation.ClusterAction, Resource.Cluster) is null
+            ? await _worker.RunAsync(step)
+            : new() { Problem = $"{sender.Caller.Principal} lacks CLUSTER_ACTION" };
+
+    /// <summary>
+    /// Serves an operator. Errors: CLUSTER_AUTHORIZATION_FAILED; NOT_CONTROLLER on another broker than the director; KAFKA_STORAGE_ERROR
+    /// for a fault that may pass; INVALID_REQUEST. The message is the end of a sentence.
+    /// </summary>
+    public async Task<BackupResponse> ServeAsync(Sender sender, BackupRequest request)
+    {
+        var (action, access) = ((BackupAction)request.Action, _authorizer.AccessOf(sender));
+        var needed = action == BackupAction.Describe ? AclOperation.Describe : AclOperation.Alter;
+        // Tools ask for the status on the side, as in the preview of a deletion, so that denial is not audited.
+        if (needed == AclOperation.Describe ? !access.Allows(needed, Resource.Cluster) : access.Check(needed, Resource.Cluster) is not null)
+            return new()
+            {
+                ErrorCode = ErrorCode.ClusterAuthorizationFailed,
+                ErrorMessage = $"{sender.Caller.Principal} may not {AclWords.Of(needed)} the cluster",
+            };
+        // Any broker can say that there is no backup.
+        if (!_node.IsDirector && (action != BackupAction.Describe || _node.Address.Length > 0))
+            return new() { ErrorCode = ErrorCode.NotController, ErrorMessage = $"broker {_node.Self} does not direct backups" };
+        try
+        {
+            var response = new BackupResponse();
+            if (await RunAsync(request, response) is { } change)
+                _authorizer.Audit.Changed(sender.Caller, sender.Request, change);
+            var seesAll = access.Allows(AclOperation.Alter, Resource.Cluster);
+            response.Status = response.Restore is null
+                ? _status.Describe(topic => seesAll || access.Allows(AclOperation.Describe, Resource.Topic(topic)))
+                : null;
+            return response;
+        }
+        catch (Exception e) when (BackupContext.IsExpected(e))
+        {
+            return new()
+            {
+                ErrorCode = e is InvalidDataException ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError,
+                ErrorMessage = e.Message.TrimEnd('.'),
+            };
+        }
+    }
+
+    /// <summary>Returns the change for the audit log; null without one.</summary>
+    private async Task<string?> RunAsync(BackupRequest request, BackupResponse response)
+    {
+        switch ((BackupAction)request.Action)
+        {
+            case BackupAction.Describe:
+                return null;
+            case BackupAction.Start:
+                return $"set the backup to {await StartAsync(request)}";
+            case BackupAction.Stop:
+                await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.Prefix + "url", ""));
+                return "stopped the backup";
+            case BackupAction.CopyNow:
+                _backups.Wake(
+                    _node.Address.Length > 0
+                        ? request.Topics
+                        : throw new InvalidDataException("the backup is off; turn it on with logctl backup start")
+                );
+                return null;
+            case BackupAction.PreviewRestore:
+                response.Restore = await _restores.PreviewAsync(request);
+                return null;
+            case BackupAction.Restore:
+                response.Restore = await _restores.BeginAsync(request);
+                return $"began to restore {Excerpt.OfNames(response.Restore.Items.ConvertAll(item => item.Name))}";
+            case BackupAction.DescribeRestore:
+                response.Restore = _restores.Report;
+                return null;
+            case BackupAction.CancelRestore:
+                await _restores.CancelAsync();
+                return "cancelled the restore";
+            case BackupAction.Release:
+                await _restores.ReleaseAsync(request.Topics);
+                return $"released the restored records of {Excerpt.OfNames(request.Topics)}";
+            default:
+                throw new InvalidDataException($"broker {_node.Self} runs an older version");
+        }
+    }
+
+    /// <summary>Tries the place first, so that a wrong address does not replace one that works.</summary>
+    private async Task<BackupPlace> StartAsync(BackupRequest request)
+    {
+        var address = request.Address.Length > 0 ? request.Address : _node.Address;
+        if (address.Length == 0)
+            throw new InvalidDataException("the backup needs an address: s3://BUCKET/PREFIX, or a directory");
+        if (request.Key.Length is > 0 and < KeyLengthMin)
+            throw new InvalidDataException($"the key needs at least {KeyLengthMin} characters");
+        var (place, probe) = (_node.Places.At(address), $"probe-{_node.NewId()}");
+        try
+        {
+            await place.ListAsync("");
+            await place.PutAsync(probe, new byte[1]);
+            await place.ReadAsync(probe, 0, new byte[1]);
+            await place.DeleteAsync(probe);
+        }
+        catch (IOException e)
+        {
+            throw new InvalidDataException($"on broker {_node.Self}, {e.Message}", e);
+        }
+
+        (string Key, string Value)[] settings =
+        [
+            ("url", address),
+            ("key", request.Key),
+            ("lag.ms", $"{request.LagMs}"),
+            ("retention.ms", $"{request.RetentionMs}"),
+            ("max.bytes.per.second", $"{request.BytesPerSecond}"),
+        ];
+        var given = settings.Where(setting => setting.Value is not ("" or "-1"));
+        _status.SinceMs = _node.Runtime.WallClockMs;
+        await _node.ConfigureAsync(
+            [ConfigResource.AllBrokers],
+            given.Select(setting => (BackupKeys.Prefix + setting.Key, (string?)setting.Value))
+        );
+        return place;
+    }
+
+    /// <summary>Notices a new director, new settings and a full disk, also while a round hangs.</summary>
+    private async Task WatchAsync()
+    {
+        var marks = new LogMarks(_node);
+        var (seen, wasFull) = (Inputs(), false);
+        while (true)
+        {
+            await Task.Delay(WatchInterval, _node.Time, _node.Stopping);
+            if (Inputs() is var inputs && inputs != seen)
+            {
+                (seen, _status.SinceMs) = (inputs, _node.Runtime.WallClockMs);
+                _backups.Wake();
+            }
+
+            var isFull = _node.Address.Length > 0 && marks.ReleaseFullDisks();
+            if (isFull && !wasFull)
+                _node.Log.LogBackupHoldEnded();
+            wasFull = isFull;
+        }
+
+        (bool, string, long, string?) Inputs() => (_node.IsDirector, _node.Address, _node.Config.BackupLagMs, _node.Config.BackupKey);
+    }
+}

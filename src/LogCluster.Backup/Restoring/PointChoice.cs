@@ -1,0 +1,122 @@
+using System.Globalization;
+using LogCluster.Backup.Runtime;
+using LogCluster.Rules;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>
+/// Finds the backup and the point for a restore: the newest one at or before its time that has all of the wanted topics. A request that
+/// cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
+/// </summary>
+/// <param name="notes">Gets sentences for the operator.</param>
+internal sealed class PointChoice(BackupContext node, BackupRequest request, List<string> notes)
+{
+    private List<PointName> _names = [];
+
+    public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
+
+    /// <summary>The value of <c>restore.source</c>, by which a repeated restore knows its own topics.</summary>
+    public static string SourceOf(BackupArchive archive, BackupPoint point, SavedTopic topic) => $"{archive.Id}/{point.TimeMs}/{topic.Id}";
+
+    public async Task<(BackupArchive Archive, Selection Selection)> ChooseAsync()
+    {
+        var archive = await FindArchiveAsync();
+        _names = await archive.ListPointsAsync();
+        if (_names.Count == 0)
+            throw new InvalidDataException($"{archive.Place} has no point of this backup yet");
+        var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs < 0 ? long.MaxValue : request.AtMs);
+        while (FindEarlierTime(chosen) is { } timeMs)
+            chosen = await ReadAsync(archive, Math.Min(timeMs, chosen.Point.TimeMs - 1));
+        if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
+            throw new InvalidDataException($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}");
+        if (chosen.Deleted.ToList() is [.., var last] deleted)
+            notes.Add(
+                chosen.IsWide
+                    ? $"Only earlier points have {Excerpt.OfNames([.. deleted.Select(item => item.Name).Distinct(StringComparer.Ordinal)])}. Restore those by name."
+                    : $"An earlier {Wanted} was deleted. To get that one, add --at {Show(last.TimeMs)}."
+            );
+        return (archive, chosen);
+    }
+
+    private string Wanted =>
+        (RestoreScope)request.Scope switch
+        {
+            RestoreScope.Topic => $"topic {request.Name}",
+            RestoreScope.Queue => $"queue {request.Name}",
+            _ => $"topic of the tenant {request.Name}",
+        };
+
+    private static string Show(long timeMs) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(timeMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+
+    /// <summary>An operator who names an address means another cluster's backup there, if there is one.</summary>
+    private async Task<BackupArchive> FindArchiveAsync()
+    {
+        if (Address.Length == 0)
+            throw new InvalidDataException("this cluster has no backup; name one with --from");
+        var place = node.Places.At(Address);
+        if (request.BackupId.Length > 0)
+            return Uuid.TryParse(request.BackupId, out _)
+                ? new(place, request.BackupId)
+                : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not the id of a backup");
+        var found = await place.FindBackupsAsync();
+        var others = found.FindAll(one => one.Archive.Id != node.BackupId);
+        if (request.Address.Length == 0 || (others.Count == 0 && found.Count > 0))
+        {
+            if (others.Count > 0)
+                notes.Add("This is the cluster's own backup. For that of another cluster at the same address, add --from.");
+            return new(place, node.BackupId);
+        }
+
+        var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
+        return others is [var only]
+            ? only.Archive
+            : throw new InvalidDataException(
+                others.Count == 0 ? $"{place} has no backup" : $"{place} has several backups; choose one with --backup: {listed}"
+            );
+    }
+
+    /// <summary>A repeated restore goes on with its point, although the backup may have newer ones by now.</summary>
+    private async Task<Selection?> FindInterruptedAsync(BackupArchive archive)
+    {
+        var image = node.Image;
+        var sources = image
+            .Topics.Keys.Where(image.IsRestoring)
+            .Select(image.RestoreSourceOf)
+            .OfType<string>()
+            .ToHashSet(StringComparer.Ordinal);
+        var begun = sources.Select(source => source[..(source.LastIndexOf('/') + 1)]).ToHashSet(StringComparer.Ordinal);
+        foreach (var name in _names.Where(name => request.AtMs < 0 && begun.Contains($"{archive.Id}/{name.TimeMs}/")))
+        {
+            var chosen = await ReadAsync(archive, name.TimeMs);
+            if (chosen.Topics.Exists(topic => sources.Contains(SourceOf(archive, chosen.Point, topic))))
+                return chosen;
+        }
+
+        return null;
+    }
+
+    private long? FindEarlierTime(Selection chosen)
+    {
+        if (chosen.Topics.Count == 0)
+            return chosen.Deleted.Max(item => (long?)item.TimeMs);
+        var behind = chosen.Topics.Where(topic => topic.TimeMs >= 0 && topic.TimeMs != chosen.Point.TimeMs).MinBy(topic => topic.TimeMs);
+        if (behind is not null && chosen.IsWide)
+            notes.Add(
+                $"The newer point of {Show(chosen.Point.TimeMs)} lacks a part of {behind.Name}. To use it for the others, add --except."
+            );
+        return behind?.TimeMs;
+    }
+
+    private async Task<Selection> ReadAsync(BackupArchive archive, long atMs)
+    {
+        var damage = new List<string>();
+        var found = await archive.ReadFirstAsync(_names.Where(name => name.TimeMs <= atMs).Reverse(), damage);
+        notes.AddRange(damage.Select(problem => $"A newer point is skipped: {problem}."));
+        return new(
+            request,
+            found?.Point ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest point is of {Show(_names[0].TimeMs)}"))
+        );
+    }
+}

@@ -1,0 +1,73 @@
+using LogCluster.Backup.Rounds;
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>Has the leader of a restored partition fill it, step by step, within the rate of the whole restore. Thread-safe.</summary>
+internal sealed class RecordRestore(BackupContext node, StepSender steps, RestorePlan plan, Retries retries)
+{
+    private readonly Pacer _pacer = new(() => RateOf(node, plan), node.Time);
+
+    private static int StepBytes => Knob.Of(64 << 20);
+
+    private static int ExtentsPerStep => Knob.Of(64);
+
+    /// <summary>Each response says where the log ends, and the next step goes on from there. A new leader may have less.</summary>
+    public async Task FillAsync(PlannedTopic topic, SavedPartition saved, List<Extent> extents)
+    {
+        var (reached, isFinished) = (saved.StartOffset, false);
+        while (!isFinished)
+        {
+            await retries.RunAsync(async () =>
+            {
+                var next = NextOf(extents, reached);
+                var endOffset = Math.Clamp(
+                    (await SendAsync(topic, saved, StepKind.Fill, next)).CopiedOffset,
+                    saved.StartOffset,
+                    saved.EndOffset
+                );
+                lock (plan.Report.Items)
+                    topic.Item.RestoredOffsets += endOffset - reached;
+                reached = endOffset;
+                await _pacer.PayAsync(next.Sum(extent => (long)extent.LengthBytes), retries.Stop);
+                if (reached < saved.EndOffset)
+                    return;
+                await SendAsync(topic, saved, StepKind.Finish, []);
+                isFinished = true;
+            });
+        }
+    }
+
+    private static long RateOf(BackupContext node, RestorePlan plan) =>
+        plan.Request.BytesPerSecond > 0 ? plan.Request.BytesPerSecond : node.Config.BackupMaxBytesPerSecond;
+
+    private List<Extent> NextOf(List<Extent> extents, long offset)
+    {
+        var (next, roomBytes) = (new List<Extent>(), Math.Min(StepBytes, RateOf(node, plan)));
+        foreach (var extent in extents.SkipWhile(extent => extent.EndOffset <= offset).Take(ExtentsPerStep).TakeWhile(_ => roomBytes > 0))
+        {
+            next.Add(extent);
+            roomBytes -= extent.LengthBytes;
+        }
+
+        return next;
+    }
+
+    private async Task<SavedPartition> SendAsync(PlannedTopic topic, SavedPartition saved, StepKind kind, List<Extent> extents)
+    {
+        var target = node.Image.FindTopic(topic.Id) ?? throw new InvalidDataException("it was deleted during its restore");
+        var excerpt = ClusterCut.ExcerptOf(topic.Saved, [saved]);
+        excerpt.Extents = extents;
+        var step = new BackupStep
+        {
+            Address = plan.Address,
+            BackupId = plan.Archive.Id,
+            TargetId = topic.Id,
+        };
+        return (await steps.SendAsync(StepSender.LeaderOf(target, saved.Index), kind, new() { Topics = [excerpt] }, step))
+            .Topics[0]
+            .Partitions[0];
+    }
+}

@@ -1,0 +1,255 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>
+/// Carries out a plan. Each part may be repeated, so the next director plans again and goes on.
+/// <code>
+/// 1. create    the topics, hidden from clients, and the queues that own them: now no client can take their names
+/// 2. state     owners, rights, the settings of groups, committed offsets and the states of queues
+/// 3. fill      the logs
+/// 4. connect   exchanges and bindings, so that no dead letter or due message finds its way missing
+/// 5. show      the topics that are complete
+/// </code>
+/// Damage costs one topic, which stays hidden. Any other lasting failure ends the run.
+/// </summary>
+internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePlan plan, Retries retries)
+{
+    /// <summary>So many fit into a batch, even with the longest values.</summary>
+    private const int RecordsPerRequest = 100;
+
+    private readonly TopologyRestore _topology = new(node, plan, retries);
+
+    private IEnumerable<PlannedTopic> Topics => plan.Topics.Where(topic => topic.IsPending);
+
+    private IEnumerable<PlannedQueue> Queues => plan.Queues.Where(queue => (RestoreState)queue.Item.State == RestoreState.Pending);
+
+    public async Task RunAsync()
+    {
+        await PrepareClusterAsync();
+        await ForEachAsync(Topics, topic => topic.Item, CreateAsync);
+        FailQueuesWithoutTopics();
+        await WriteMetadataAsync();
+        await WritePositionsAsync();
+        await WriteSharesAsync();
+        await ForEachAsync(Queues.Where(queue => queue.Topic is not null), queue => queue.Item, _topology.DeclareAsync);
+        // A damaged queue gets its bindings too, so that dead letters wait for it.
+        var declared = Queues.Where(queue => queue.Topic is not null).ToList();
+        await FillAsync();
+        await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
+        await _topology.ConnectAsync(declared.Union(Queues));
+        FailQueuesWithoutTopics();
+        await retries.RunAsync(ShowAsync);
+    }
+
+    private async Task PrepareClusterAsync()
+    {
+        if (plan.BrokerSettings.Count > 0)
+            await retries.RunAsync(() => node.ConfigureAsync([ConfigResource.AllBrokers], plan.BrokerSettings));
+        // Producers of the source may still run, and reach this cluster under the same address.
+        var unused = new BackupPoint { NextProducerId = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
+        if (plan.Archive.Id != node.BackupId)
+            await retries.RunAsync(() =>
+                node.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, StepKind.SkipProducerIds, unused))
+            );
+    }
+
+    private async Task CreateAsync(PlannedTopic topic)
+    {
+        var wanted = new CreateTopicsRequest.CreatableTopic
+        {
+            Name = topic.Name,
+            NumPartitions = topic.Saved.Partitions.Count,
+            ReplicationFactor = topic.Item.ReplicationFactor,
+            Configs =
+            [
+                .. topic.Settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
+                {
+                    Name = setting.Name,
+                    Value = setting.Value,
+                }),
+                new() { Name = MetadataImage.RestoreSourceKey, Value = topic.Source },
+                new() { Name = MetadataImage.RestoreIncompleteKey, Value = "true" },
+            ],
+        };
+        var result = (await node.Controller.CreateTopicsAsync(new() { Topics = [wanted] })).Topics[0];
+        // A broker takes no replicas while it restarts.
+        if (result.ErrorCode == ErrorCode.InvalidReplicationFactor)
+            throw new IOException(result.ErrorMessage?.TrimEnd('.'));
+        if (result.ErrorCode != ErrorCode.TopicAlreadyExists)
+            BackupContext.Check(result.ErrorCode, result.ErrorMessage);
+        var image = await node.FetchImageAsync();
+        if (image.RestoreSourceOf(topic.Name) != topic.Source)
+            throw new InvalidDataException($"a client has created the topic {topic.Name} meanwhile");
+        topic.Id = image.Topics[topic.Name].Id;
+    }
+
+    /// <summary>A group that has settings keeps them. Records that belong together go in one request, as each adds only what is missing.</summary>
+    private async Task WriteMetadataAsync()
+    {
+        var (selection, image) = (plan.Selection, node.Image);
+        var readers = Topics
+            .SelectMany(topic => topic.Positions.Select(one => one.Group).Concat(topic.Shares.Select(one => one.Group)))
+            .ToHashSet(StringComparer.Ordinal);
+        var groups = selection.Settings.Where(group =>
+            group.Key.Type == ConfigResource.GroupType
+            && (readers.Contains(group.Key.Name) || selection.Covers(group.Key.Name))
+            && !selection.IsOfQueue(group.Key)
+            && image.ConfigsOf(group.Key).IsEmpty
+        );
+        List<IEnumerable<IMetadataRecord>> units =
+        [
+            .. Topics.Select(topic => topic.Settings.FindAll(setting => setting.Owners.Count > 0)).Where(owned => owned.Count > 0),
+            .. groups,
+            .. Queues.Select(GroupSettingsOf),
+            // Denials come first, and users last, so that none ever has more rights than it had.
+            .. plan
+                .Access.OrderBy(record => (record is UserScramCredentialRecord, (record as AccessControlEntryRecord)?.PermissionType))
+                .GroupBy(record => (record as UserScramCredentialRecord)?.Name ?? (object)record),
+        ];
+        foreach (var some in units.Chunk(RecordsPerRequest))
+            await retries.RunAsync(() => AppendAsync(some.SelectMany(unit => unit)));
+    }
+
+    private List<ConfigRecord> GroupSettingsOf(PlannedQueue queue)
+    {
+        var group = new ConfigResource(ConfigResource.GroupType, queue.Target.Resource);
+        var settings = plan
+            .Selection.Settings[group with { Name = queue.Saved.Resource }]
+            .Where(setting => setting.Name != QueueResources.IdKey)
+            .ToList();
+        settings.ForEach(setting => setting.ResourceName = group.Name);
+        return [.. settings, group.ToRecord(QueueResources.IdKey, $"{queue.Target.Id}")];
+    }
+
+    private async Task AppendAsync(IEnumerable<IMetadataRecord> records)
+    {
+        var request = new AllocateProducerIdsRequest
+        {
+            BrokerId = node.Self.Value,
+            BrokerEpoch = node.Image.Brokers[node.Self].Epoch,
+            RestoredRecords = SavedMetadata.Encode(records),
+        };
+        var response = await node.Controller.AllocateProducerIdsAsync(request);
+        BackupContext.Check(response.ErrorCode);
+        if (response.ProducerIdLen > 0)
+            throw new InvalidDataException("the controller runs Apache Kafka, or a version without backups");
+        await node.FetchImageAsync();
+    }
+
+    private Task WritePositionsAsync()
+    {
+        foreach (var topic in Topics)
+            topic.Positions.ForEach(position => position.TopicId = topic.Id);
+        var groups = Topics.SelectMany(topic => topic.Positions).GroupBy(position => position.Group, StringComparer.Ordinal);
+        return retries.ForEachAsync(groups.SelectMany(group => group.Chunk(RecordsPerRequest)), async some =>
+        {
+            await node.OffsetsTopic.FindOrCreateAsync();
+            await steps.SendAsync(InternalTopic.Offsets, some[0].Group, StepKind.WritePositions, new() { Positions = [.. some] });
+        });
+    }
+
+    private async Task WriteSharesAsync()
+    {
+        var saved = plan.Point.Shares.ToLookup(share => (share.Group, share.TopicId));
+        List<SavedShare> shares =
+        [
+            .. from topic in Topics from share in topic.Shares select Translate(share, share.Group, topic.Id),
+            .. from queue in Queues
+            from share in saved[(queue.Saved.Resource, queue.Saved.TopicId)]
+            select Translate(share, queue.Target.Resource, queue.Topic?.Id ?? node.Image.Topics[queue.Target.Topic].Id),
+        ];
+        await retries.ForEachAsync(shares, async share =>
+        {
+            await node.ShareStateTopic.FindOrCreateAsync();
+            var key = new ShareKey(share.Group, new(share.TopicId, share.Partition));
+            await steps.SendAsync(InternalTopic.ShareState, $"{key}", StepKind.WriteShare, new() { Shares = [share] });
+        });
+        await retries.ForEachAsync(shares.GroupBy(share => share.Group, StringComparer.Ordinal), async group =>
+        {
+            await node.OffsetsTopic.FindOrCreateAsync();
+            await steps.SendAsync(InternalTopic.Offsets, group.Key, StepKind.CreateShareGroup, new() { Shares = [.. group] });
+        });
+
+        static SavedShare Translate(SavedShare share, string group, Uuid topicId) =>
+            new()
+            {
+                Group = group,
+                TopicId = topicId,
+                Partition = share.Partition,
+                State = share.State,
+            };
+    }
+
+    /// <summary>A topic's list of extents is read for its first partition, and is dropped with its last.</summary>
+    private Task FillAsync()
+    {
+        var records = new RecordRestore(node, steps, plan, retries);
+        var partitions =
+            from topic in Topics
+            let extents = new Lazy<Task<ILookup<int, Extent>>>(() => ReadExtentsAsync(topic))
+            from saved in topic.Saved.Partitions
+            select (Topic: topic, Saved: saved, Extents: extents);
+        return partitions.ForEachAsync(StepSender.StepsAtOnce * Math.Max(1, node.LiveBrokers.Count()), one =>
+            TryAsync(one.Topic.Item, async () =>
+                await records.FillAsync(one.Topic, one.Saved, [.. (await one.Extents.Value)[one.Saved.Index]])
+            )
+        );
+    }
+
+    private async Task<ILookup<int, Extent>> ReadExtentsAsync(PlannedTopic topic)
+    {
+        ILookup<int, Extent> extents = null!;
+        await retries.RunAsync(async () => extents = await new ExtentIndex(plan.Archive, topic.Saved).ReadWholeAsync());
+        return extents;
+    }
+
+    private async Task ShowAsync()
+    {
+        var image = await node.FetchImageAsync();
+        foreach (var topic in Topics.Where(topic => image.FindTopic(topic.Id) is null))
+            Fail(topic.Item, "it was deleted during its restore");
+        await node.ConfigureAsync(Topics.Select(topic => ConfigResource.Topic(topic.Name)), (MetadataImage.RestoreIncompleteKey, null));
+        var restored = plan.Report.Items.FindAll(item => (RestoreState)item.State == RestoreState.Pending);
+        restored.ForEach(item => item.State = (sbyte)RestoreState.Restored);
+        var names = Excerpt.OfNames(restored.ConvertAll(item => item.Name));
+        if (restored.Count > 0)
+            node.Log.LogTopicRestored(names, plan.Archive.Place);
+    }
+
+    private void FailQueuesWithoutTopics()
+    {
+        foreach (
+            var queue in Queues.Where(queue => queue.Topic is { IsPending: false } || node.Image.FindTopic(queue.Target.Topic) is null)
+        )
+            Fail(queue.Item, $"its topic {queue.Target.Topic} is not restored");
+    }
+
+    private Task ForEachAsync<T>(IEnumerable<T> parts, Func<T, BackupResponse.RestoreItem> itemOf, Func<T, Task> action) =>
+        parts.ForEachAsync(StepSender.StepsAtOnce, part => TryAsync(itemOf(part), () => retries.RunAsync(() => action(part))));
+
+    private async Task TryAsync(BackupResponse.RestoreItem item, Func<Task> action)
+    {
+        try
+        {
+            if ((RestoreState)item.State == RestoreState.Pending)
+                await action();
+        }
+        catch (InvalidDataException e)
+        {
+            Fail(item, e.Message);
+        }
+    }
+
+    private void Fail(BackupResponse.RestoreItem item, string problem)
+    {
+        (item.Problem, item.State) = (problem, (sbyte)RestoreState.Failed);
+        node.Log.LogRestoreFailed($"{item.Name}: {problem}");
+    }
+}

@@ -1,0 +1,77 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>The topics and queues of a point that a request means. A queue comes with its topics, and a topic with its queues.</summary>
+internal sealed class Selection
+{
+    private readonly BackupRequest _request;
+
+    public Selection(BackupRequest request, BackupPoint point)
+    {
+        (_request, Point, Definitions, Metadata) = (request, point, Definitions.Of(point), SavedMetadata.RecordsOf(point));
+        Settings = Metadata.OfType<ConfigRecord>().ToLookup(setting => new ConfigResource(setting.ResourceType, setting.ResourceName));
+        var (ids, names) = (
+            point.Topics.Select(topic => topic.Id).ToHashSet(),
+            point.Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal)
+        );
+        Queues = [.. Definitions.Queues.Where(queue => ids.Contains(queue.TopicId) && TopicsOf(queue).All(names.Contains) && Means(queue))];
+        var needed = Queues.SelectMany(TopicsOf).ToHashSet(StringComparer.Ordinal);
+        Topics = point.Topics.FindAll(topic =>
+            needed.Contains(topic.Name) || (MeansTopic(topic.Name) && !IsOfQueue(ConfigResource.Topic(topic.Name)))
+        );
+    }
+
+    public BackupPoint Point { get; }
+
+    public Definitions Definitions { get; }
+
+    public List<IMetadataRecord> Metadata { get; }
+
+    public ILookup<ConfigResource, ConfigRecord> Settings { get; }
+
+    public List<SavedTopic> Topics { get; }
+
+    public List<QueueRecord> Queues { get; }
+
+    public RestoreScope Scope => (RestoreScope)_request.Scope;
+
+    /// <summary>It is about a tenant or the cluster, and so also about things that belong to no topic.</summary>
+    public bool IsWide => Scope is RestoreScope.Tenant or RestoreScope.All;
+
+    /// <summary>The topics and queues that it would mean, but that only earlier points have.</summary>
+    public IEnumerable<DeletedItem> Deleted =>
+        Point.Deleted.Where(item =>
+            item.VirtualHost.Length == 0 ? MeansTopic(item.Name) : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
+        );
+
+    public static IEnumerable<string> TopicsOf(QueueRecord queue) =>
+        queue.DelayTopic.Length > 0 ? [queue.Topic, queue.DelayTopic] : [queue.Topic];
+
+    /// <summary>Whether a name of a topic or a group is within the tenant or the cluster.</summary>
+    public bool Covers(string name) =>
+        Scope == RestoreScope.All
+        || (Scope == RestoreScope.Tenant && name.StartsWith(Tenants.PrefixOf(_request.Name), StringComparison.Ordinal));
+
+    public bool IsOfQueue(ConfigResource resource) =>
+        Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
+
+    private bool MeansTopic(string name) =>
+        Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !_request.Topics.Contains(name);
+
+    private bool NamesQueue(string virtualHost, string name) =>
+        name == _request.Name && (_request.VirtualHost.Length == 0 || _request.VirtualHost == virtualHost);
+
+    private bool Means(QueueRecord queue) =>
+        Scope switch
+        {
+            RestoreScope.Queue => NamesQueue(queue.VirtualHost, queue.Name),
+            RestoreScope.Topic => TopicsOf(queue).Any(MeansTopic) && (queue.OwnsTopic || _request.NewName.Length == 0),
+            _ => TopicsOf(queue).All(MeansTopic),
+        };
+}

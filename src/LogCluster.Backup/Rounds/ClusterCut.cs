@@ -1,0 +1,157 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Metadata.Controllers;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Rounds;
+
+/// <summary>
+/// Fixes the content of a point while the cluster runs. An instance serves one round.
+/// <code>
+/// 1. progress   committed offsets, the states of queues, and the offset of each exchange's state
+/// 2. markers    of the transactions that have committed so far
+/// 3. ends       of all logs, also of topics that were created meanwhile
+/// 4. leaders    the controller confirms that none of those that responded was replaced
+/// </code>
+/// Work is stored as done only after its results are committed. So the results of all that step 1 reads are below the marks of step 3.
+/// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
+/// </summary>
+internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoint former)
+{
+    private static readonly InternalTopic[] Coordinators = [InternalTopic.Offsets, InternalTopic.ShareState, InternalTopic.Transactions];
+
+    private readonly Dictionary<Uuid, SavedTopic> _former = former.Topics.ToDictionary(topic => topic.Id);
+    private readonly BackupPoint _point = new() { TimeMs = node.Runtime.WallClockMs, CompleteMs = former.CompleteMs };
+
+    /// <summary>Returns the point, which lacks the new records, and the metadata that belongs to it.</summary>
+    public async Task<(BackupPoint Point, MetadataImage Image)> TakeAsync()
+    {
+        var first = await node.FetchImageAsync();
+        // The offsets of a transaction count only with their marker.
+        if ((await AwaitMarkersAsync(first))[InternalTopic.Offsets.Name].FirstOrDefault() is { } problem)
+            throw new IOException(problem);
+        FollowTopics(first);
+        await MarkAsync(first, StepKind.MarkStates);
+        await ReadProgressAsync(first);
+        _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
+
+        var second = await node.FetchImageAsync();
+        var unmarked = await AwaitMarkersAsync(second);
+        FollowTopics(second);
+        // A topic whose restore has just ended has progress that step 1 has not read.
+        _point.Topics.RemoveAll(topic =>
+            second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
+        );
+        await MarkAsync(second, StepKind.MarkEnds);
+
+        var last = await node.FetchImageAsync();
+        if (!node.Rules.ReadsProgressFirst)
+            await ReadProgressAsync(first);
+        if (Array.Find(Coordinators, kind => HasOtherLeaders(first.FindTopic(kind.Name) ?? second.FindTopic(kind.Name), last)) is { } moved)
+            throw new IOException($"a leader of {moved.Name} has changed");
+        foreach (var topic in _point.Topics)
+        {
+            if (HasOtherLeaders(first.FindTopic(topic.Id), last) || HasOtherLeaders(second.FindTopic(topic.Id), last))
+                topic.Problem = $"a leader of {topic.Name} has changed";
+            topic.Problem = unmarked[topic.Name].FirstOrDefault(topic.Problem);
+            if (topic.Problem.Length > 0)
+                topic.Partitions = _former.GetValueOrDefault(topic.Id)?.Partitions ?? [];
+        }
+
+        return (_point, second);
+    }
+
+    /// <summary>The part of a topic that a step needs.</summary>
+    public static SavedTopic ExcerptOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
+        new()
+        {
+            Name = topic.Name,
+            Id = topic.Id,
+            Partitions = [.. partitions],
+        };
+
+    private static bool HasOtherLeaders(TopicImage? asked, MetadataImage image) =>
+        asked is not null
+        && image.FindTopic(asked.Id) is { } now
+        && asked.Partitions.Any(one => one.Value.LeaderEpoch != now.Partitions[one.Key].LeaderEpoch);
+
+    private async Task ReadProgressAsync(MetadataImage image)
+    {
+        _point.Positions =
+        [
+            .. (await steps.SendToShardsAsync(InternalTopic.Offsets, image, StepKind.ReadPositions)).SelectMany(shard => shard.Positions),
+        ];
+        _point.Shares =
+        [
+            .. (await steps.SendToShardsAsync(InternalTopic.ShareState, image, StepKind.ReadShares)).SelectMany(shard => shard.Shares),
+        ];
+    }
+
+    /// <summary>Returns the problems by topic.</summary>
+    private async Task<ILookup<string, string>> AwaitMarkersAsync(MetadataImage image)
+    {
+        var shards = node.Rules.WaitsForMarkers
+            ? await steps.SendToShardsAsync(InternalTopic.Transactions, image, StepKind.AwaitMarkers)
+            : [];
+        return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
+    }
+
+    /// <summary>Gives the point the topics and partitions of an image. Their entries are shared with the former point until replaced.</summary>
+    private void FollowTopics(MetadataImage image)
+    {
+        var known = _point.Topics.ToDictionary(topic => topic.Id);
+        _point.Topics = [];
+        foreach (var topic in image.Topics.Values.Where(topic => BackupKeys.Covers(topic, image)))
+        {
+            var before = _former.GetValueOrDefault(topic.Id) ?? new();
+            var saved = known.GetValueOrDefault(topic.Id)
+                ?? new()
+                {
+                    Name = topic.Name,
+                    Id = topic.Id,
+                    ReplicationFactor = (short)topic.Partitions[0].ReplicationFactor,
+                    TimeMs = before.TimeMs,
+                    Partitions = [.. before.Partitions],
+                    Indexes = before.Indexes,
+                    Extents = [.. before.Extents],
+                };
+            saved.Partitions.AddRange([
+                .. topic.Partitions.Keys.Skip(saved.Partitions.Count).Select(index => new SavedPartition { Index = index }),
+            ]);
+            _point.Topics.Add(saved);
+        }
+    }
+
+    private Task MarkAsync(MetadataImage image, StepKind kind)
+    {
+        var byLeader =
+            from topic in _point.Topics
+            where topic.Problem.Length == 0
+            from led in topic.Partitions.GroupBy(saved => image.Topics[topic.Name].Partitions[saved.Index].Leader)
+            group (Topic: topic, Excerpt: ExcerptOf(topic, led)) by led.Key;
+        return byLeader.ForEachAsync(int.MaxValue, async led =>
+        {
+            var results = await TryMarkAsync(led.Key, kind, [.. led.Select(one => one.Excerpt)]);
+            foreach (var ((topic, _), result) in led.Zip(results))
+            {
+                result.Partitions.ForEach(marked => topic.Partitions[marked.Index] = marked);
+                if (result.Problem.Length > 0)
+                    topic.Problem = result.Problem;
+            }
+        });
+    }
+
+    private async Task<List<SavedTopic>> TryMarkAsync(NodeId leader, StepKind kind, List<SavedTopic> topics)
+    {
+        try
+        {
+            return leader == NodeId.None
+                ? topics.ConvertAll(topic => new SavedTopic { Problem = $"{topic.Name}-{topic.Partitions[0].Index} has no leader" })
+                : (await steps.SendAsync(leader, kind, new() { Topics = topics })).Topics;
+        }
+        catch (IOException e)
+        {
+            return topics.ConvertAll(_ => new SavedTopic { Problem = e.Message });
+        }
+    }
+}

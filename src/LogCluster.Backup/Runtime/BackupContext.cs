@@ -1,0 +1,117 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Messaging.Exchanges;
+using LogCluster.Messaging.Queues;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.QueueService;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Backup.Runtime;
+
+/// <summary>The parts of a broker that backups and restores use. Thread-safe.</summary>
+public sealed class BackupContext
+{
+    public required NodeId Self { get; init; }
+    public required NodeRuntime Runtime { get; init; }
+    public required LiveConfig Live { get; init; }
+    public required MetadataCache Metadata { get; init; }
+    public required ControllerClient Controller { get; init; }
+    public required PartitionTable Partitions { get; init; }
+    public required GroupCoordinator Groups { get; init; }
+    public required TransactionCoordinator Transactions { get; init; }
+    public required ProducerIdPool ProducerIds { get; init; }
+    public required Queueing Queues { get; init; }
+    public required ExchangeServices Exchanges { get; init; }
+    public required CoordinatorTopic OffsetsTopic { get; init; }
+    public required CoordinatorTopic ShareStateTopic { get; init; }
+    public required OpenPlaces Places { get; init; }
+    public required BackupRules Rules { get; init; }
+
+    /// <summary>Builds the queue service if this node has none yet.</summary>
+    public required Func<QueueNode> RequireQueueService { get; init; }
+
+    /// <summary>Cancelled when the node stops.</summary>
+    public required CancellationToken Stopping { get; init; }
+
+    internal MetadataImage Image => Metadata.Current;
+
+    internal NodeConfig Config => Live.Current;
+
+    /// <summary>The place of the backup; empty while it is off.</summary>
+    internal string Address => Config.BackupUrl ?? "";
+
+    internal TimeProvider Time => Runtime.Time;
+
+    internal ILogger Log => Runtime.Logging.Of(LogArea.Storage);
+
+    internal IEnumerable<NodeId> LiveBrokers => Image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id);
+
+    internal bool IsDirector => !Stopping.IsCancellationRequested && LiveBrokers.FirstOrDefault(NodeId.None) == Self;
+
+    /// <summary>Empty before the first round. A value in a file does not count, because another cluster may get the same file.</summary>
+    internal string BackupId =>
+        Config.BackupId is { } id && Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MetadataImageRecords.BackupIdKey) ? id : "";
+
+    internal Uuid NewId()
+    {
+        lock (Runtime.Random)
+            return Uuid.Random(Runtime.Random);
+    }
+
+    /// <summary>True for the failures that a fault of the cluster or of the store explains.</summary>
+    internal static bool IsExpected(Exception failure) =>
+        failure.IsControllerFault() || failure is InvalidDataException or ObjectDisposedException;
+
+    /// <summary>The metadata with all that the controller has committed before this call. Throws <see cref="IOException"/>.</summary>
+    internal async Task<MetadataImage> FetchImageAsync() => await WaitForImageAsync((await Controller.DescribeQuorumAsync()).HighWatermark);
+
+    internal async Task<MetadataImage> WaitForImageAsync(long offset)
+    {
+        await Metadata.WaitUntilAsync(image => image.NextOffset >= offset);
+        return Image.NextOffset >= offset ? Image : throw new IOException($"the metadata of broker {Self} is behind");
+    }
+
+    /// <summary>Changes settings, and waits until this node knows them. A null value removes its key.</summary>
+    internal async Task ConfigureAsync(IEnumerable<ConfigResource> resources, params IEnumerable<(string Key, string? Value)> settings)
+    {
+        const int ResourcesPerRequest = 1_000;
+        var changes = settings.Select(setting => new IncrementalAlterConfigsRequest.AlterableConfig
+        {
+            Name = setting.Key,
+            ConfigOperation = (sbyte)(setting.Value is null ? ConfigOperation.Delete : ConfigOperation.Set),
+            Value = setting.Value,
+        });
+        foreach (var some in resources.Chunk(ResourcesPerRequest))
+        {
+            var request = new IncrementalAlterConfigsRequest();
+            foreach (var resource in some)
+                request.Resources.Add(
+                    new()
+                    {
+                        ResourceType = resource.Type,
+                        ResourceName = resource.Name,
+                        Configs = [.. changes],
+                    }
+                );
+            foreach (var result in (await Controller.AlterConfigsAsync(request)).Responses)
+                Check(result.ErrorCode, result.ErrorMessage);
+        }
+
+        await FetchImageAsync();
+    }
+
+    /// <summary>Throws <see cref="IOException"/> for an error that may pass, and <see cref="InvalidDataException"/> for any other.</summary>
+    internal static void Check(ErrorCode error, string? message = null)
+    {
+        var reason = message?.TrimEnd('.') ?? $"the cluster answers {error}";
+        if (error != ErrorCode.None)
+            throw error.IsRetriable() ? new IOException(reason) : new InvalidDataException(reason);
+    }
+}

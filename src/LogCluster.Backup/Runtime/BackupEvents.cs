@@ -1,0 +1,35 @@
+using LogCluster.Node.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Backup.Runtime;
+
+/// <summary>The events that a node logs about backups and restores.</summary>
+internal static partial class BackupEvents
+{
+    [LoggerMessage(
+        EventId = EventIds.BackupPointWritten,
+        Level = LogLevel.Debug,
+        Message = "Wrote a point with {Count} topics to {Bucket} in {Duration}"
+    )]
+    public static partial void LogBackupPointWritten(this ILogger logger, int count, BackupPlace bucket, Duration duration);
+
+    [LoggerMessage(
+        EventId = EventIds.BackupFailed,
+        Level = LogLevel.Warning,
+        Message = "The backup is held up, and will try again: {Reason}"
+    )]
+    public static partial void LogBackupFailed(this ILogger logger, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.BackupHoldEnded,
+        Level = LogLevel.Warning,
+        Message = "A disk is short of space, so retention and compaction there no longer wait for the backup"
+    )]
+    public static partial void LogBackupHoldEnded(this ILogger logger);
+
+    [LoggerMessage(EventId = EventIds.TopicRestored, Level = LogLevel.Information, Message = "Restored {Names} from {Bucket}")]
+    public static partial void LogTopicRestored(this ILogger logger, string names, BackupPlace bucket);
+
+    [LoggerMessage(EventId = EventIds.RestoreFailed, Level = LogLevel.Warning, Message = "A restore is not complete: {Reason}")]
+    public static partial void LogRestoreFailed(this ILogger logger, string reason);
+}

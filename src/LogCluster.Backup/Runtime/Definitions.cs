@@ -1,0 +1,48 @@
+using LogCluster.Metadata.Controllers;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.Backup.Runtime;
+
+/// <summary>The exchanges, durable queues, bindings and policies of AMQP, in a cluster or in a point.</summary>
+internal sealed class Definitions(List<IMessage> all)
+{
+    public IEnumerable<QueueRecord> Queues => all.OfType<QueueRecord>();
+
+    public IEnumerable<ExchangeRecord> Exchanges => all.OfType<ExchangeRecord>();
+
+    public IEnumerable<BindingRecord> Bindings => all.OfType<BindingRecord>();
+
+    public IEnumerable<PolicyRecord> Policies => all.OfType<PolicyRecord>();
+
+    /// <summary>Decodes copies, which the caller may change.</summary>
+    public static Definitions Of(BackupPoint point) =>
+        new([.. point.Definitions.Select(value => MessageKinds.Decode((sbyte)value.Span[0], value.Span[1..])).OfType<IMessage>()]);
+
+    /// <summary>All that clients have been confirmed so far. Throws <see cref="IOException"/>.</summary>
+    public static async Task<Definitions> ReadAsync(BackupContext node)
+    {
+        if (await FindTopologyAsync(node) is not { } topology)
+            return new([]);
+        var queues = topology.Queues.FindAll(queue => queue is { IsInMemory: false, Record: { Node: < 0, Connection.IsZero: true } });
+        var exchanges = topology.Destinations.OfType<AmqpExchange>().ToList();
+        return new([
+            .. exchanges.Select(exchange => exchange.Record),
+            .. queues.Select(queue => queue.Record),
+            .. queues.Concat<Destination>(exchanges).SelectMany(topology.BindingsTo, (_, binding) => binding.Record),
+            .. topology.Policies.Select(policy => policy.Record),
+        ]);
+    }
+
+    /// <summary>As <see cref="OpenTopologyAsync"/>, but null in a cluster without AMQP.</summary>
+    public static async Task<TopologyCopy?> FindTopologyAsync(BackupContext node) =>
+        node.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
+
+    /// <summary>This node's copy of the topology, which is up to date. Throws <see cref="IOException"/>.</summary>
+    public static async Task<TopologyCopy> OpenTopologyAsync(BackupContext node) =>
+        (await node.RequireQueueService().OpenGatewayAsync())?.Topology is { HasLease: true } topology
+            ? topology
+            : throw new IOException($"the leader of {InternalTopic.AmqpTopology.Name} does not answer");
+
+    public List<ReadOnlyMemory<byte>> Encode() => all.ConvertAll(one => Topology.RecordOf(Uuid.Zero, one).Value!.Value);
+}

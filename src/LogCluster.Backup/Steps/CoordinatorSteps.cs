@@ -1,0 +1,125 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Coordinators.Groups.Offsets;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Metadata.Controllers;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Steps;
+
+/// <summary>Reads the state of this broker's coordinators into an excerpt, and writes a restored one. Thread-safe.</summary>
+internal sealed class CoordinatorSteps(BackupContext node)
+{
+    private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan MarkerTimeMax = TimeSpan.FromSeconds(2);
+
+    public async Task ReadPositionsAsync(int shard, BackupPoint excerpt) =>
+        excerpt.Positions = (await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(InternalTopic.Offsets, shard)).ConvertAll(
+            one => new SavedPosition
+            {
+                Group = one.GroupId,
+                Topic = one.Partition.Topic,
+                TopicId = one.TopicId,
+                Partition = one.Partition.Partition,
+                Offset = one.Offset,
+                Metadata = one.Metadata,
+            }
+        );
+
+    public async Task ReadSharesAsync(int shard, BackupPoint excerpt)
+    {
+        foreach (var (key, state) in await node.Queues.Coordinator.ListAsync(shard) ?? throw NotReady(InternalTopic.ShareState, shard))
+        {
+            var value = new ShareSnapshotValue
+            {
+                StartOffset = state.StartOffset,
+                DeliveryCompleteCount = state.DoneCount,
+                Notes = VersionPrefix.Encode(state.Notes),
+                StateBatches = [.. state.Ranges.Select(range => range.ToBatch())],
+            };
+            excerpt.Shares.Add(
+                new()
+                {
+                    Group = key.GroupId,
+                    TopicId = key.Partition.TopicId,
+                    Partition = key.Partition.Partition,
+                    State = VersionPrefix.Encode(value),
+                }
+            );
+        }
+    }
+
+    /// <summary>Waits for the markers of the transactions that are committing now. The excerpt gets the topics that still lack one.</summary>
+    public async Task AwaitMarkersAsync(int shard, BackupPoint excerpt)
+    {
+        var startedAt = node.Time.GetTimestamp();
+        var missing = await ListAsync();
+        while (missing.Count > 0 && node.Time.GetElapsedTime(startedAt) < MarkerTimeMax)
+        {
+            await Task.Delay(MarkerPause, node.Time, CancellationToken.None);
+            missing = [.. missing.Intersect(await ListAsync())];
+        }
+
+        excerpt.Topics = missing.ConvertAll(one => new SavedTopic
+        {
+            Name = one.Partition.Topic,
+            Problem = $"{one.Partition} lacks the marker of a committed transaction",
+        });
+
+        async Task<List<(long Offset, TopicPartition Partition)>> ListAsync() =>
+            await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(InternalTopic.Transactions, shard);
+    }
+
+    /// <summary>All are of one group. A late step must not move a group back that has begun to read.</summary>
+    public async Task WritePositionsAsync(List<SavedPosition> positions)
+    {
+        var hidden = positions
+            .Where(one => node.Image.IsRestoring(one.Topic) && node.Image.FindTopic(one.TopicId) is not null)
+            .Select(one => new GroupPosition(one.Group, new(one.Topic, one.Partition), one.TopicId, one.Offset, one.Metadata));
+        BackupContext.Check(await node.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
+    }
+
+    public async Task WriteShareAsync(SavedShare share)
+    {
+        var value = VersionPrefix.DecodeRecord<ShareSnapshotValue>(share.State, out _);
+        var state = new ShareState(0, 0, value.StartOffset, value.DeliveryCompleteCount)
+        {
+            Ranges = value.StateBatches.ConvertAll(StateRange.From),
+            Notes = VersionPrefix.Decode<QueueNotes>(value.Notes) is { } notes ? Translate(notes) : null,
+        };
+        BackupContext.Check(await node.Queues.Coordinator.RestoreAsync(new(share.Group, new(share.TopicId, share.Partition)), state));
+    }
+
+    /// <summary>A group with members finds its states by itself, and one of another type stays as it is.</summary>
+    public async Task CreateShareGroupAsync(List<SavedShare> shares)
+    {
+        var partitions = shares.ToDictionary(share => new TopicIdPartition(share.TopicId, share.Partition), _ => ShareState.NoOffset);
+        if (await node.Queues.Groups.AlterOffsetsAsync(shares[0].Group, partitions) is { } fault && fault.Code.IsRetriable())
+            BackupContext.Check(fault.Code);
+    }
+
+    public async Task SkipProducerIdsAsync(long firstIdMin)
+    {
+        if (!await node.ProducerIds.TrySkipToAsync(firstIdMin))
+            throw new IOException($"broker {node.Self} gets no producer ids");
+    }
+
+    /// <summary>
+    /// Keeps what is true of the restored log. Dead letters under way are sent again, because their targets have other ids. Without
+    /// delivery marks each open message counts as redelivered: it may have been delivered after the point.
+    /// </summary>
+    private static QueueNotes Translate(QueueNotes saved)
+    {
+        var declared = VersionPrefix.Decode<DeclaredNotes>(saved.Declared);
+        declared?.Outboxes.Clear();
+        declared?.Tails.Clear();
+        return new()
+        {
+            Serial = saved.Serial,
+            Dead = saved.Dead,
+            Declared = VersionPrefix.Encode(declared),
+        };
+    }
+
+    private static IOException NotReady(InternalTopic coordinators, int shard) =>
+        new($"the coordinator of {coordinators.Name}-{shard} is not ready");
+}

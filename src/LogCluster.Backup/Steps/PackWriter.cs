@@ -1,0 +1,142 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Core.Buffers;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+using LogCluster.Storage.Segments;
+using static LogCluster.Protocol.BackupPoint;
+
+namespace LogCluster.Backup.Steps;
+
+/// <summary>Copies the next batches of some partitions of a topic into one pack. An instance serves one step.</summary>
+internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisposable
+{
+    private static readonly TimeSpan DownloadPause = TimeSpan.FromMilliseconds(100);
+
+    private PooledBuffer _buffer = first;
+    private int _length;
+
+    /// <summary>Gives the excerpt the new extents, and the offsets that they reach.</summary>
+    public static async Task CopyAsync(BackupContext node, BackupStep step, SavedTopic topic)
+    {
+        var budget = node.Runtime.Budgets.Backup;
+        await budget.AcquireAsync(step.BytesMax, cancellation: CancellationToken.None);
+        using var writer = new PackWriter(node, new(step.BytesMax, budget));
+        foreach (var saved in topic.Partitions)
+        {
+            var replica = node.Partitions.Find(topic.Id, saved.Index) ?? throw new IOException($"{topic.Name}-{saved.Index} has moved");
+            var extent = await writer.AddAsync(replica, saved);
+            extent.Pack = step.Pack;
+            if (extent.EndOffset > extent.FromOffset)
+                topic.Extents.Add(extent);
+            if (saved.CopiedOffset < saved.EndOffset)
+                break;
+        }
+
+        if (writer._length > 0)
+            await new BackupArchive(node.Places.At(step.Address), step.BackupId).WritePackAsync(
+                topic.Id,
+                step.Pack,
+                writer._buffer.Memory[..writer._length]
+            );
+    }
+
+    public void Dispose() => _buffer.Dispose();
+
+    private async Task<Extent> AddAsync(Partition replica, SavedPartition saved)
+    {
+        var extent = new Extent
+        {
+            Partition = saved.Index,
+            Generation = saved.Generation,
+            FromOffset = saved.CopiedOffset,
+            Position = _length,
+        };
+        CheckUnchanged(replica, saved);
+        while (saved.CopiedOffset < saved.EndOffset && _length < _buffer.Length)
+        {
+            using var slice = await ReadAsync(replica, saved);
+            if (slice is null)
+                saved.CopiedOffset = saved.EndOffset;
+            else if (_length == 0 || slice.Length <= _buffer.Length - _length)
+                Append(slice, replica, saved);
+            else
+                break;
+        }
+
+        CheckUnchanged(replica, saved);
+        (extent.EndOffset, extent.LengthBytes) = (saved.CopiedOffset, _length - extent.Position);
+        extent.Checksum = (int)Crc32C.Compute(_buffer.Span[extent.Position.._length]);
+        saved.AddedBytes += extent.LengthBytes;
+        return extent;
+    }
+
+    /// <summary>Any replica will do that has the marked records. Compaction passes the mark only on a disk that is short of space.</summary>
+    private static void CheckUnchanged(Partition replica, SavedPartition saved)
+    {
+        if (!LogMarks.HasEndOf(saved, replica.Log))
+            throw new IOException($"{replica.TopicPartition} was truncated during its copy");
+        if (replica.Log.Config.Compacts && replica.Log.CompactedOffset > saved.EndOffset)
+            throw new IOException($"{replica.TopicPartition} was compacted during its copy");
+    }
+
+    /// <summary>Null if the log ends with a gap, as Kafka's compaction may leave it.</summary>
+    private async Task<LogSlice?> ReadAsync(Partition replica, SavedPartition saved)
+    {
+        var startedAt = node.Time.GetTimestamp();
+        while (true)
+        {
+            var read = replica.Log.ReadForConsumer(
+                saved.CopiedOffset,
+                _buffer.Length - _length,
+                saved.EndOffset,
+                minOneBatch: true,
+                committedOnly: false
+            );
+            if (
+                read.Slice is not null
+                || (read is { Error: ErrorCode.None, IsRemote: false } && saved.EndOffset == replica.Log.LogEndOffset)
+            )
+                return read.Slice;
+            if (read is { Error: ErrorCode.CorruptMessage, IsRemote: false })
+                throw Damaged(replica, saved.CopiedOffset);
+            if (read.Error == ErrorCode.OffsetOutOfRange)
+                throw new IOException($"records of {replica.TopicPartition} were deleted during their copy");
+            if (!read.IsPending || node.Stopping.IsCancellationRequested || node.Time.GetElapsedTime(startedAt) > BackupPlace.CallTimeMax)
+                throw new IOException($"{replica.TopicPartition} cannot be read at offset {saved.CopiedOffset}");
+            if (read.Loading is { } loading)
+                await loading.WaitForAsync(1, DownloadPause);
+            else
+                await Task.Delay(DownloadPause, node.Time, CancellationToken.None);
+        }
+    }
+
+    private void Append(LogSlice slice, Partition replica, SavedPartition saved)
+    {
+        // A batch that is larger than a pack gets one of its own.
+        if (slice.Length > _buffer.Length)
+        {
+            _buffer.Dispose();
+            _buffer = new(slice.Length, node.Runtime.Budgets.Backup);
+            node.Runtime.Budgets.Backup.Charge(slice.Length);
+        }
+
+        var batches = _buffer.Span.Slice(_length, slice.Length);
+        slice.CopyTo(0, batches);
+        while (!batches.IsEmpty)
+        {
+            if (RecordBatchView.TryRead(batches, out var batch) != BatchReadStatus.Complete || !batch.IsCrcValid())
+                throw Damaged(replica, saved.CopiedOffset);
+            (saved.CopiedOffset, saved.LastChecksum) = (batch.Header.NextOffset, (int)batch.Header.Crc);
+            batches = batches[batch.SizeBytes..];
+        }
+
+        _length += slice.Length;
+    }
+
+    private static IOException Damaged(Partition replica, long offset)
+    {
+        replica.Faults.ReportDamage(offset);
+        return new($"{replica.TopicPartition} is damaged at offset {offset}");
+    }
+}

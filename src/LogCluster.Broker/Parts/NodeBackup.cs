@@ -1,0 +1,109 @@
+using System.Diagnostics.Metrics;
+using LogCluster.Backup;
+using LogCluster.Backup.Runtime;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Coordination;
+using LogCluster.Protocol;
+using LogCluster.Storage.Objects;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>Backups and restores on a broker. It builds them at their first use, and runs no loop until the backup is on. Thread-safe.</summary>
+internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObjectStore> connect) : INodePart, IDisposable
+{
+    private readonly Lock _lock = new();
+    private readonly CancellationTokenSource _stop = new();
+    private readonly List<IDisposable> _connections = [];
+    private Lazy<BackupService>? _service;
+    private Task? _rounds;
+
+    /// <summary>The node runs on the thread pool, and not in the simulator or on the scheduler of a test.</summary>
+    private bool _usesPool;
+
+    public BackupRules Rules => node.Probe.Backup;
+
+    /// <summary>The services of the broker exist now.</summary>
+    public void Open(Func<OpenPlaces, CancellationToken, BackupContext> createContext, Authorizer authorizer)
+    {
+        _usesPool = SynchronizationContext.Current is null;
+        _service = new(() =>
+            new(createContext(Own(new OpenPlaces(connect, node.Runtime.Time, _stop.Token)), _stop.Token), authorizer, OpenRouter)
+        );
+        node.Metrics?.Meter.CreateObservableGauge(
+            "logcluster.backup.age",
+            () => Measure(ageMs => ageMs),
+            "s",
+            "The age of the newest point of the backup that has all topics. Only the broker that directs the backup has it."
+        );
+        node.Metrics?.Meter.CreateObservableGauge(
+            "logcluster.backup.lag.limit",
+            () => Measure(_ => node.Live.Current.BackupLagMs),
+            "s",
+            "The age beyond which the backup is late: logcluster.backup.lag.ms."
+        );
+    }
+
+    /// <summary>Serves the call in a request. The result is empty for one that cannot be read.</summary>
+    public async Task<byte[]> ServeAsync(Sender sender, DescribeClusterRequest request)
+    {
+        var step = VersionPrefix.Decode<BackupStep>(request.BackupStep);
+        var call = VersionPrefix.Decode<BackupRequest>(request.Backup);
+        // Checksums and uploads must not hold up the event loop.
+        if (_usesPool)
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        return step is not null ? VersionPrefix.Encode(await _service!.Value.ServeAsync(sender, step))
+            : call is not null ? VersionPrefix.Encode(await _service!.Value.ServeAsync(sender, call))
+            : [];
+    }
+
+    /// <summary>An image follows <see cref="Open"/> in any case: the one that unfences this broker.</summary>
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        if (_service is not null && node.Live.Current.BackupUrl is { Length: > 0 } && !_stop.IsCancellationRequested)
+            _rounds ??= RunAsync(_service.Value);
+    }
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Fails all transfers. The stop waits for none: the partitions are closed, so no step can append any more.</summary>
+    public void Dispose()
+    {
+        _stop.Cancel();
+        lock (_lock)
+        {
+            _connections.ForEach(connection => connection.Dispose());
+            _connections.Clear();
+        }
+    }
+
+    private static async Task RunAsync(BackupService service)
+    {
+        await Task.Yield();
+        await service.RunAsync();
+    }
+
+    private IEnumerable<Measurement<double>> Measure(Func<long, long> millisecondsOf) =>
+        _service is { IsValueCreated: true, Value.AgeMs: { } ageMs } ? [new(millisecondsOf(ageMs) / 1000.0)] : [];
+
+    private LeaderRouter OpenRouter(TimeSpan timeout) =>
+        Own(new LeaderRouter(node.Self, "backup", timeout, node.Replication, node.Runtime));
+
+    private T Own<T>(T connection)
+        where T : IDisposable
+    {
+        lock (_lock)
+        {
+            if (_stop.IsCancellationRequested)
+                connection.Dispose();
+            else
+                _connections.Add(connection);
+            return connection;
+        }
+    }
+}

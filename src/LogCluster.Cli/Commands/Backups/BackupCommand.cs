@@ -1,0 +1,147 @@
+using System.CommandLine;
+using LogCluster.Admin.Backups;
+using LogCluster.Admin.Health;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+using static LogCluster.Cli.Commands.Backups.BackupOptions;
+
+namespace LogCluster.Cli.Commands.Backups;
+
+/// <summary><c>logctl backup</c>: turns the continuous backup on and off, and shows how old it is.</summary>
+internal static class BackupCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new("backup", "Keeps a continuous copy of the cluster in a bucket or a directory.", "logctl backup status")
+        {
+            Start(common),
+            Status(common),
+            Now(common),
+            BackupVerifyCommand.Create(common),
+            Stop(common),
+        };
+
+    private static LogctlCommand Start(CommonOptions common)
+    {
+        var options = new BackupOptions();
+        var address = new Argument<string?>("address")
+        {
+            Description = $"{AddressHelp}. Default: the one in use.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        var lag = Parameter.WithValue<string?>("--lag", "DURATION", "The backup is at most so far behind. At first 5m.");
+        var keep = Parameter.WithValue<string?>("--keep", "DURATION", "How long you can go back. At first 7d.");
+        return new LogctlCommand(
+            "start",
+            "Turns the backup on, or changes its settings.",
+            "logctl backup start s3://backups/shop --key-file backup.key",
+            "logctl backup start /mnt/backups --lag 1m --keep 30d"
+        )
+        {
+            address,
+            lag,
+            keep,
+            options.Throttle,
+            options.KeyFile,
+        }.WithChange(common, async context =>
+        {
+            var request = new BackupRequest
+            {
+                Address = context.Get(address) ?? "",
+                Key = options.KeyOf(context),
+                LagMs = DurationMsOf(context, lag),
+                RetentionMs = DurationMsOf(context, keep),
+                BytesPerSecond = options.RateOf(context),
+            };
+            if (context.OnlyPreviews(request.Address.Length > 0 ? $"back up to {request.Address}" : "change the settings of the backup"))
+                return;
+            var status = (await context.Admin.Backups.CallAsync(BackupAction.Start, request)).Status!;
+            Say(context, SettingsOf(status));
+            if (status.LacksCredentials)
+                Say(context, FindingText.Of(new Finding.BackupWithoutKey()));
+        });
+    }
+
+    private static LogctlCommand Status(CommonOptions common) =>
+        new LogctlCommand(
+            "status",
+            "Shows the age of the backup for each topic, also deleted ones. The exit code is 1 if it is off or late.",
+            "logctl backup status"
+        ).WithAction(common, async context =>
+        {
+            var status = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!;
+            using (var rows = context.Rows("topic", "queue", "time", "ageSeconds|age", "bytes|size", "state"))
+            {
+                foreach (var topic in status.Topics)
+                {
+                    var age = Shown.Seconds(BackupClient.AgeSecondsOf(status, topic.TimeMs));
+                    rows.Write(
+                        topic.Name,
+                        topic.Queue,
+                        topic.TimeMs < 0 ? null : TimeText.ToIso(topic.TimeMs),
+                        age,
+                        Shown.Bytes(topic.SizeBytes),
+                        StateOf(topic, status)
+                    );
+                }
+            }
+
+            if (status.Address.Length > 0)
+                Say(context, SettingsOf(status));
+            Say(context, status.CompleteMs >= 0 ? ReachOf(status) : FindingText.Of(BackupChecks.SummaryOf(status)));
+            foreach (var problem in BackupChecks.Of(status).Problems)
+                Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
+            return status.Address.Length == 0 || status.IsLate ? ExitCode.Failed : ExitCode.Done;
+        });
+
+    private static LogctlCommand Now(CommonOptions common)
+    {
+        var again = Parameter.Repeatable("--again", "TOPIC", "Copies this topic from its start, as after damage; repeatable.");
+        return new LogctlCommand("now", "Waits until the backup has everything up to this moment.", "logctl backup now")
+        {
+            again,
+        }.WithChange(common, async context =>
+        {
+            foreach (var topic in context.Get(again)!)
+                await context.Cluster.RequireTopicAsync(topic);
+            if (!context.OnlyPreviews("write a point of the backup"))
+                Say(context, ReachOf(await context.Admin.Backups.CopyNowAsync(context.Get(again)!, context.Cancellation)));
+        });
+    }
+
+    private static LogctlCommand Stop(CommonOptions common) =>
+        new LogctlCommand("stop", "Turns the backup off. Its objects stay.", "logctl backup stop").WithChange(common, async context =>
+        {
+            if (context.OnlyPreviews("turn the backup off"))
+                return;
+            var address = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Address;
+            if (address.Length > 0)
+                await context.Admin.Backups.CallAsync(BackupAction.Stop);
+            Say(
+                context,
+                address.Length > 0
+                    ? $"The backup is off. Its objects stay in {address} until you delete them."
+                    : "The backup is off already."
+            );
+        });
+
+    private static long DurationMsOf(CommandContext context, Option<string?> option) =>
+        context.Get(option) is not { } text ? -1
+        : Units.ParseDuration(text) is { TotalSeconds: >= 1 } duration ? (long)duration.TotalMilliseconds
+        : throw new WrongCommandLineException($"{option.Name} {text}: use a duration with a unit, such as 5m or 7d.");
+
+    private static string SettingsOf(BackupResponse.BackupStatus status) =>
+        $"The backup goes to {status.Address}. It stays within {Units.ExactDuration(status.LagMs)}, "
+        + $"and is kept for {Units.ExactDuration(status.RetentionMs)}.";
+
+    private static string ReachOf(BackupResponse.BackupStatus status) =>
+        $"Backup {status.BackupId} is complete up to {TimeText.ToIso(status.CompleteMs)}, "
+        + $"and goes back to {TimeText.ToIso(status.OldestMs)}.";
+
+    private static Shown StateOf(BackupResponse.TopicStatus topic, BackupResponse.BackupStatus status) =>
+        topic.IsDeleted ? new("deleted")
+        : topic.Problem.Length > 0 ? new(topic.Problem, Tone: Tone.Bad)
+        : topic.TimeMs < 0 ? new("not copied yet", Tone: Tone.Warning)
+        : status.WallClockMs - topic.TimeMs > status.LagMs ? new("late", Tone: Tone.Bad)
+        : new("ok", Tone: Tone.Good);
+}

@@ -1,0 +1,56 @@
+using System.CommandLine;
+using LogCluster.Admin.Topics;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+
+namespace LogCluster.Cli.Commands.Backups;
+
+/// <summary>The options that the commands for backups and restores share, read in the form that a request has.</summary>
+internal sealed class BackupOptions
+{
+    public const string AddressHelp = "s3://BUCKET/PREFIX, perhaps with ?endpoint=URL; or a directory that all brokers share";
+
+    private const int RateMin = 1_024;
+
+    public Option<string?> KeyFile { get; } =
+        Parameter.WithValue<string?>("--key-file", "FILE", "A file with the key that encrypts the credentials of users.");
+
+    public Option<string?> Throttle { get; } =
+        Parameter.WithValue<string?>("--throttle", "SIZE", "The most bytes that the cluster copies each second (50MB), or none.");
+
+    public Option<string?> At { get; } =
+        Parameter.WithValue<string?>(
+            "--at",
+            "TIME",
+            "The last point at or before a time (2026-01-31T12:00:00Z) or a duration before now (2h). Default: the newest."
+        );
+
+    public Option<string?> Backup { get; } = Parameter.WithValue<string?>("--backup", "ID", "One of several backups at the same address.");
+
+    public string KeyOf(CommandContext context) =>
+        context.Get(KeyFile) is not { } file ? ""
+        : File.ReadAllText(file).Trim() is { Length: > 0 and <= 1_000 } key ? key
+        : throw new WrongCommandLineException($"--key-file {file}: the file must have one line of text, as from openssl rand -base64 32.");
+
+    public long RateOf(CommandContext context) =>
+        context.Get(Throttle) switch
+        {
+            null => -1,
+            "none" => long.MaxValue,
+            var text => Units.ParseSize(text) is >= RateMin and var size
+                ? size
+                : throw new WrongCommandLineException($"--throttle {text}: use a size such as 50MB, or none."),
+        };
+
+    public long TimeOf(CommandContext context) =>
+        context.Get(At) is not { } text ? -1
+        : PositionText.TryParse(text) is OffsetPosition.Since { TimestampMs: >= 0 and var timeMs } ? timeMs
+        : throw new WrongCommandLineException($"--at {text}: use a time such as 2026-01-31T12:00:00Z, or a duration such as 2h.");
+
+    /// <summary>Prints a sentence for people, after the output so far.</summary>
+    public static void Say(CommandContext context, string sentence)
+    {
+        context.Output.Flush();
+        CommandContext.Errors.WriteLine(SafeText.Escape(char.ToUpperInvariant(sentence[0]) + sentence[1..]));
+    }
+}

@@ -1,0 +1,123 @@
+using System.CommandLine;
+using LogCluster.Archive;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+using LogCluster.S3;
+using LogCluster.Security;
+using LogCluster.Storage.Disk;
+using LogCluster.Storage.Objects;
+using static LogCluster.Cli.Commands.Backups.BackupOptions;
+
+namespace LogCluster.Cli.Commands.Backups;
+
+/// <summary><c>logctl backup verify</c>: reads every byte of a point from the store, and needs no cluster.</summary>
+internal static class BackupVerifyCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var options = new BackupOptions();
+        var typed = new Argument<string>("address") { Description = "The bucket or the directory, as this machine reaches it." };
+        return new LogctlCommand(
+            "verify",
+            "Reads a whole point of a backup and checks it, without the cluster. The exit code is 1 for damage.",
+            "logctl backup verify s3://backups/shop --key-file backup.key",
+            "logctl backup verify /mnt/backups --at 2d"
+        )
+        {
+            typed,
+            options.At,
+            options.Backup,
+            options.KeyFile,
+        }.WithAction(common, async context =>
+        {
+            var (address, atMs, key) = (Parse(context.Get(typed)), options.TimeOf(context), options.KeyOf(context));
+            using IObjectStore store = address.S3 is { } bucket
+                ? new S3Store(bucket)
+                : new DirectoryStore(PosixDisk.Instance, address.Directory!);
+            var archive = await FindAsync(new(address, store, TimeProvider.System, context.Cancellation), context.Get(options.Backup));
+            var faults = new List<string>();
+            var names = (await archive.ListPointsAsync()).Where(name => atMs < 0 || name.TimeMs <= atMs).Reverse();
+            var (_, point) = await archive.ReadFirstAsync(names, faults)
+                ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no point that old")}.");
+            await CheckTopicsAsync(context, archive, point, faults);
+            CheckCredentials(context, point, key, faults);
+            faults.ForEach(fault => Say(context, $"Problem: {fault}."));
+            var subject = $"The point of {TimeText.ToIso(point.TimeMs)} in backup {archive.Id}";
+            Say(context, faults.Count == 0 ? $"{subject} is sound." : $"{subject} can restore the topics that are ok.");
+            return faults.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+        });
+    }
+
+    private static BucketAddress Parse(string text)
+    {
+        try
+        {
+            var address = BucketAddress.Parse(text.Length > 0 ? text : ".", "The address");
+            return address.Directory is { } path
+                ? address with
+                {
+                    Directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)),
+                }
+                : address;
+        }
+        catch (FormatException e)
+        {
+            throw new WrongCommandLineException(e.Message);
+        }
+    }
+
+    private static async Task<BackupArchive> FindAsync(BackupPlace place, string? id)
+    {
+        var found = (await place.FindBackupsAsync()).FindAll(one => id is null || one.Archive.Id == id);
+        var listed = string.Join(", ", found.Select(one => $"{one.Archive.Id} (until {TimeText.ToIso(one.Newest.TimeMs)})"));
+        return found is [var only]
+            ? only.Archive
+            : throw new LogctlException(
+                found.Count == 0
+                    ? $"{place} has no {$"backup {id}".TrimEnd()}."
+                    : $"{place} has several backups. Choose one with --backup: {listed}"
+            );
+    }
+
+    private static async Task CheckTopicsAsync(CommandContext context, BackupArchive archive, BackupPoint point, List<string> faults)
+    {
+        using var rows = context.Rows("topic", "partitions", "records", "bytes|size", "result");
+        using var progress = Progress.Start("topics", point.Topics.Count);
+        foreach (var topic in point.Topics)
+        {
+            var check = await TopicCheck.RunAsync(archive, topic);
+            faults.AddRange(check.Damage.Select(damage => $"for {topic.Name}, {damage}"));
+            if (topic.TimeMs != point.TimeMs)
+                faults.Add(
+                    topic.TimeMs < 0
+                        ? $"the first copy of {topic.Name} is not complete"
+                        : $"{topic.Name} is complete only in the point of {TimeText.ToIso(topic.TimeMs)}"
+                );
+            var result =
+                check.Damage.Count > 0 ? "damaged"
+                : topic.TimeMs != point.TimeMs ? "incomplete"
+                : "ok";
+            rows.Write(
+                topic.Name,
+                topic.Partitions.Count,
+                check.RecordCount,
+                Shown.Bytes(check.SizeBytes),
+                Shown.BadIf(result != "ok", result)
+            );
+            progress.Add(1);
+        }
+    }
+
+    private static void CheckCredentials(CommandContext context, BackupPoint point, string key, List<string> faults)
+    {
+        if (point.UserCount == 0)
+            return;
+        if (point.Credentials.IsEmpty)
+            Say(context, "The backup was made without a key, so it lacks the credentials of the users.");
+        else if (key.Length == 0)
+            Say(context, "To check that your key opens the credentials, add --key-file.");
+        else if (SecretBox.Open(point.Credentials.Span, key) is null)
+            faults.Add("the key does not open the credentials");
+    }
+}

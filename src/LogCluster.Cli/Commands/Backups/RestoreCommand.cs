@@ -1,0 +1,182 @@
+using System.CommandLine;
+using LogCluster.Cli.Commands.Common;
+using LogCluster.Cli.Output;
+using LogCluster.Protocol;
+using static LogCluster.Cli.Commands.Backups.BackupOptions;
+
+namespace LogCluster.Cli.Commands.Backups;
+
+/// <summary><c>logctl restore</c>: shows what would come back from a backup, and with <c>--execute</c> has the cluster restore it.</summary>
+internal static class RestoreCommand
+{
+    public static LogctlCommand Create(CommonOptions common) =>
+        new(
+            "restore",
+            "Brings a topic, a queue, a tenant or everything back from a backup, with the same offsets.",
+            "logctl restore topic orders"
+        )
+        {
+            Scoped(
+                common,
+                RestoreScope.Topic,
+                new(
+                    "topic",
+                    "Restores a topic with the positions of its groups.",
+                    "logctl restore topic orders --execute",
+                    "logctl restore topic orders --at 2h --as orders-old"
+                )
+            ),
+            Scoped(
+                common,
+                RestoreScope.Queue,
+                new("queue", "Restores an AMQP queue with its open messages and its bindings.", "logctl restore queue jobs")
+            ),
+            Scoped(
+                common,
+                RestoreScope.Tenant,
+                new("tenant", "Restores the missing topics and queues of a tenant.", "logctl restore tenant shop --with-users")
+            ),
+            Scoped(
+                common,
+                RestoreScope.All,
+                new("all", "Restores all that the cluster lacks.", "logctl restore all --from s3://backups/shop --key-file backup.key")
+            ),
+            RestoreEndCommands.Release(common),
+            RestoreEndCommands.Cancel(common),
+        };
+
+    private static LogctlCommand Scoped(CommonOptions common, RestoreScope scope, LogctlCommand command)
+    {
+        var (options, execute) = (new BackupOptions(), ExecuteOption.Create());
+        var name = new Argument<string>(command.Name) { Description = "Its name in the backup." };
+        var from = Parameter.WithValue<string?>("--from", "ADDRESS", $"The backup of another cluster: {AddressHelp}.");
+        var newName = Parameter.WithValue<string?>("--as", "NAME", "Restores it under another name.");
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Its virtual host, if several have such a queue.");
+        var replicas = Parameter.WithValue<short?>(
+            "--replicas",
+            "N",
+            "Replicas of each partition. Default: as before, as far as the cluster's size and default allow."
+        );
+        var except = Parameter.Repeatable("--except", "TOPIC", "Leaves this topic out; repeatable.");
+        var withUsers = new Option<bool>("--with-users") { Description = "Also adds the users, ACLs and quotas that the cluster lacks." };
+        var withoutUsers = new Option<bool>("--without-users") { Description = "Leaves them out, also in an empty cluster." };
+        Option[] own = scope switch
+        {
+            RestoreScope.Topic => [newName],
+            RestoreScope.Queue => [newName, host],
+            _ => [except, withUsers, withoutUsers, options.KeyFile],
+        };
+        if (scope != RestoreScope.All)
+            command.Add(name);
+        foreach (var option in own.Concat([options.At, from, options.Backup, replicas, options.Throttle, execute]))
+            command.Add(option);
+        return command.WithChange(common, async context =>
+        {
+            if (context.Get(withUsers) && context.Get(withoutUsers))
+                throw new WrongCommandLineException("Use --with-users or --without-users, not both.");
+            if (context.Get(replicas) < 1)
+                throw new WrongCommandLineException("--replicas must be at least 1.");
+            var request = new BackupRequest
+            {
+                Scope = (sbyte)scope,
+                Name = scope == RestoreScope.All ? "" : context.Get(name),
+                NewName = context.Get(newName) ?? "",
+                VirtualHost = context.Get(host) ?? "",
+                Topics = [.. context.Get(except) ?? []],
+                Address = context.Get(from) ?? "",
+                BackupId = context.Get(options.Backup) ?? "",
+                AtMs = options.TimeOf(context),
+                Key = options.KeyOf(context),
+                BytesPerSecond = options.RateOf(context),
+                ReplicationFactor = context.Get(replicas) ?? -1,
+                WithUsers = (sbyte)(
+                    context.Get(withUsers) ? 1
+                    : context.Get(withoutUsers) ? 0
+                    : -1
+                ),
+            };
+            var preview = (await context.Admin.Backups.CallAsync(BackupAction.PreviewRestore, request)).Restore!;
+            var report = context.Get(execute) ? await RunAsync(context, request, preview) : preview;
+            Show(context, report, preview);
+            ExecuteOption.Remind(context, execute);
+            return report.Problem.Length > 0 || report.Items.Exists(item => (RestoreState)item.State == RestoreState.Failed)
+                ? ExitCode.Failed
+                : ExitCode.Done;
+        });
+    }
+
+    private static async Task<BackupResponse.RestoreReport> RunAsync(
+        CommandContext context,
+        BackupRequest request,
+        BackupResponse.RestoreReport preview
+    )
+    {
+        var (shownCount, shownProblem) = (0L, "");
+        try
+        {
+            using var progress = Progress.Start(
+                "offsets",
+                preview.Items.Where(item => (RestoreState)item.State == RestoreState.Pending).Sum(item => item.Offsets)
+            );
+            return await context.Admin.Backups.RestoreAsync(
+                request,
+                preview,
+                report =>
+                {
+                    var count = report.Items.Sum(item => item.RestoredOffsets);
+                    progress.Add(count - shownCount);
+                    if (report.Problem.Length > 0 && report.Problem != shownProblem)
+                        Say(context, $"Waiting, because {report.Problem}.");
+                    (shownCount, shownProblem) = (count, report.Problem);
+                },
+                context.Cancellation
+            );
+        }
+        catch (OperationCanceledException)
+        {
+            throw new LogctlException(
+                "The restore goes on in the cluster. Repeat the command to follow it, or end it: logctl restore cancel"
+            );
+        }
+    }
+
+    private static void Show(CommandContext context, BackupResponse.RestoreReport report, BackupResponse.RestoreReport preview)
+    {
+        var isPreview = report == preview;
+        using (var rows = context.Rows("kind", "name", "partitions", "replicas", "offsets", "bytes|size", "groups", "action"))
+        {
+            foreach (var item in report.Items)
+                rows.Write(
+                    item.Kind,
+                    item.Name,
+                    item.Partitions,
+                    (int)item.ReplicationFactor,
+                    item.Offsets,
+                    Shown.Bytes(item.SizeBytes),
+                    item.Groups,
+                    ActionOf(item, isPreview)
+                );
+        }
+
+        Say(context, $"This is the state of {TimeText.ToIso(report.TimeMs)}. Later records are missing, and later work is repeated.");
+        foreach (var moved in preview.Lowered)
+            Say(context, $"Group {moved.Group} goes back from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
+        foreach (var note in preview.Notes.Union(report.Notes, StringComparer.Ordinal))
+            Say(context, note);
+        foreach (var item in report.Items.Where(item => item.Problem.Length > 0))
+            Say(context, $"The {item.Kind} {item.Name} cannot be restored: {item.Problem}.");
+        if (report.Problem.Length > 0)
+            Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
+        if (!isPreview && report.Items.Exists(item => (RestoreState)item.State == RestoreState.Restored))
+            Say(context, "Retention, compaction and times to live wait there until you agree: logctl restore release");
+    }
+
+    private static Shown ActionOf(BackupResponse.RestoreItem item, bool isPreview) =>
+        (RestoreState)item.State switch
+        {
+            RestoreState.Pending => isPreview ? new("would be restored") : new("incomplete", Tone: Tone.Bad),
+            RestoreState.Restored => new("restored", Tone: Tone.Good),
+            RestoreState.Exists => new("exists, left alone", Tone: Tone.Warning),
+            _ => new("failed", Tone: Tone.Bad),
+        };
+}

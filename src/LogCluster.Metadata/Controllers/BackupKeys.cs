@@ -1,0 +1,35 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>The settings of backup and restore (decision 0027), and the changes that clients must not make to them. Pure.</summary>
+public static class BackupKeys
+{
+    public const string Prefix = "logcluster.backup.";
+
+    /// <summary>The keys that only a restore gives a topic.</summary>
+    public static IReadOnlyList<string> OfRestore { get; } = [MetadataImage.RestoreSourceKey, MetadataImage.RestoreIncompleteKey];
+
+    public static bool IsOfBackup(string key) => key.StartsWith(Prefix, StringComparison.Ordinal);
+
+    /// <summary>Whether a backup copies the log of a topic. Of the cluster's own topics it has the state instead.</summary>
+    public static bool Covers(TopicImage topic, MetadataImage image) =>
+        !topic.IsInternal && topic.Name != TieredTopics.MetadataTopic && !image.IsRestoring(topic.Name);
+
+    /// <summary>AlterConfigs removes all keys that it does not name. That must neither end a backup nor expire restored records.</summary>
+    internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
+    {
+        foreach (var (key, value) in old.Where(setting => IsOfBackup(setting.Key) || OfRestore.Contains(setting.Key)))
+            values.TryAdd(key, value);
+    }
+
+    /// <summary>INVALID_CONFIG if a client changes a key that the nodes set.</summary>
+    internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>
+        OfRestore
+            .Append(MetadataImageRecords.BackupIdKey)
+            .FirstOrDefault(key => old.GetValueOrDefault(key) != values.GetValueOrDefault(key))
+            is { } changed
+            ? new(ErrorCode.InvalidConfig, $"Only logctl backup and logctl restore change {changed}.")
+            : null;
+}

@@ -1,0 +1,32 @@
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.MetadataRecords;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>
+/// Chooses the metadata records of a backup that the controller appends for a restore. No API can set these: a credential without its
+/// password, or a setting with its former owner. A restore only adds, so it may be repeated, and newer values stay. Pure.
+/// </summary>
+internal static class RestoredRecords
+{
+    public static List<IMetadataRecord> MissingIn(MetadataImage image, IEnumerable<ReadOnlyMemory<byte>> records)
+    {
+        var acls = image.Acls.ById.Values.ToHashSet();
+        return [.. records.Select(MetadataRecordCodec.Read).Where(IsMissing)];
+
+        bool IsMissing(IMetadataRecord record) =>
+            record switch
+            {
+                ConfigRecord { ResourceType: ConfigResource.TopicType } owned => image.IsRestoring(owned.ResourceName)
+                    && ValueOf(owned) == owned.Value,
+                ConfigRecord { ResourceType: ConfigResource.GroupType } setting => ValueOf(setting) is null,
+                UserScramCredentialRecord user => !image.Credentials.Users.ContainsKey(user.Name),
+                AccessControlEntryRecord acl => !acls.Contains(AclImage.AclOf(acl)),
+                ClientQuotaRecord quota => image.Quotas.Find(QuotaImage.EntityOf(quota), quota.Key) is null,
+                _ => false,
+            };
+
+        string? ValueOf(ConfigRecord setting) =>
+            image.ConfigsOf(new(setting.ResourceType, setting.ResourceName)).GetValueOrDefault(setting.Name);
+    }
+}

@@ -1,0 +1,39 @@
+using LogCluster.Admin.Backups;
+using LogCluster.Admin.Health;
+using LogCluster.WebConsole.Sessions;
+
+namespace LogCluster.WebConsole.Api;
+
+/// <summary>Serves the state of the backup.</summary>
+internal static class BackupApi
+{
+    public static void Map(RouteGroupBuilder api) =>
+        api.MapGet("/backup", DescribeAsync).WithSummary("The age of the backup, and the deleted topics that it has.");
+
+    private static Task<View<BackupView>> DescribeAsync(Session session) =>
+        session.ViewAsync("backup", async admin => await admin.Backups.TryDescribeAsync() is { } status
+                ? new BackupView(
+                    status.Address.Length == 0 ? "off"
+                        : status.IsLate ? "late"
+                        : "on",
+                    FindingText.Of(BackupChecks.SummaryOf(status)),
+                    [
+                        .. from topic in status.Topics
+                        where topic is { IsDeleted: true, TimeMs: >= 0 }
+                        orderby topic.TimeMs descending
+                        select new DeletedTopicRow(
+                            topic.Name,
+                            $"{topic.TopicId}",
+                            BackupClient.AgeSecondsOf(status, topic.TimeMs) ?? 0,
+                            topic.SizeBytes
+                        ),
+                    ]
+                )
+                : new BackupView("unknown", "", []));
+}
+
+/// <summary>The state is on, off or late; it is unknown on Apache Kafka, and for a user that may not describe the cluster.</summary>
+public sealed record BackupView(string State, string Text, DeletedTopicRow[] Deleted);
+
+/// <summary>A topic that a restore can bring back, as it was so many seconds ago.</summary>
+public sealed record DeletedTopicRow(string Name, string Id, double AgeSeconds, long Bytes);
