@@ -94,6 +94,16 @@ bucket:
   # The name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty if the serviceAccount or the machine has a role.
   secret: ""
 
+backup:
+  # Where the continuous backup goes: s3://BUCKET/PREFIX, with the options and the credentials of bucket. Empty for no backup.
+  url: ""
+  # The backup is at most so many minutes behind.
+  lagMinutes: 5
+  # You can go back so many days.
+  keepDays: 7
+  # The name of a Secret whose entry key encrypts the credentials of users. Without it the backup lacks them. Keep a copy outside the cluster.
+  keySecret: ""
+
 # Requests and limits of each node. A node adapts its buffers to its memory limit.
 resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
 

@@ -78,6 +78,26 @@ groups:
           description: "Segments leave a disk only when the bucket has them. Repair the bucket, or add disk space, before producers fail."
           command: "logctl health"
 
+      - alert: LogClusterBackupLate
+        expr: logcluster_backup_age_seconds > logcluster_backup_lag_limit_seconds
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backup is {{ $value | humanizeDuration }} old"
+          description: "A restore would lose everything since then. The command names the topics that are behind, and the cause."
+          command: "logctl backup status"
+
+      - alert: LogClusterBackupMissing
+        expr: max by (job) (logcluster_controller_active) == 1 unless on (job) logcluster_backup_age_seconds
+        for: 10m
+        labels:
+          severity: info
+        annotations:
+          summary: "The cluster has no backup"
+          description: "A deleted topic cannot come back. Turn the backup on, or silence this alert."
+          command: "logctl backup status"
+
       - alert: LogClusterConsumerStuck
         expr: logcluster_group_verdict{verdict="Stuck"} == 1
         for: 3m

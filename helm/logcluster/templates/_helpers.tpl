@@ -190,6 +190,11 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $_ := set $own "logcluster.console.hosts" (prepend .hosts (include "logcluster.consoleHosts" $root) | join ",") -}}
 {{- end -}}
 {{- end -}}
+{{- if and $isBroker ($root.Values.backup).url -}}
+{{- $_ := set $own "logcluster.backup.url" $root.Values.backup.url -}}
+{{- $_ := set $own "logcluster.backup.lag.ms" (toString (mul ($root.Values.backup.lagMinutes | default 5) 60000)) -}}
+{{- $_ := set $own "logcluster.backup.retention.ms" (toString (mul ($root.Values.backup.keepDays | default 7) 86400000)) -}}
+{{- end -}}
 {{- with ($root.Values.bucket).url -}}
 {{- $_ := set $own "logcluster.remote.log.storage.url" . -}}
 {{- end -}}

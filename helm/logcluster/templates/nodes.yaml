@@ -55,6 +55,10 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: clientSecret}}
             {{- end }}
             {{- /* Only brokers use the bucket. */}}
+            {{- if and ($.Values.backup).keySecret (lt (int .id) $first) }}
+            - name: LOGCLUSTER_LOGCLUSTER_BACKUP_KEY
+              valueFrom: {secretKeyRef: {name: {{ quote $.Values.backup.keySecret }}, key: key}}
+            {{- end }}
             {{- if and ($.Values.bucket).secret (lt (int .id) $first) }}
             {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
             - name: {{ . }}

@@ -181,7 +181,7 @@
 {{- end }}
 {{- end }}
 {{- range $key, $value := .Values.config }}
-{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|secret\.access\.key|session\.token|keystore\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
+{{- $isSecret := or (regexMatch `(password|jaas\.config|secret|secret\.key|secret\.access\.key|session\.token|keystore\.key|backup\.key|scram\.users)$` $key) (regexMatch `://[^/]*@` (toString $value)) }}
 {{- if and $isSecret (not (contains "${env:" (toString $value))) }}
 {{- fail (printf "config has the secret %s, which would stand in a ConfigMap. Take it from a Secret with env, and write ${env:NAME} here." $key) }}
 {{- end }}
@@ -193,7 +193,10 @@
 {{- if contains "@" (.url | default "") }}
 {{- fail "bucket.url has credentials, which would stand in a ConfigMap. Put them in a Secret, and name that in bucket.secret." }}
 {{- end }}
-{{- if and .secret (not .url) }}
-{{- fail "bucket.secret needs bucket.url." }}
+{{- if and .secret (not .url) (not ($.Values.backup).url) }}
+{{- fail "bucket.secret needs bucket.url or backup.url." }}
 {{- end }}
+{{- end }}
+{{- if contains "@" ((.Values.backup).url | default "") }}
+{{- fail "backup.url has credentials, which would stand in a ConfigMap. Put them in a Secret, and name that in bucket.secret." }}
 {{- end }}
