@@ -55,7 +55,9 @@ public sealed class BackupClient(Cluster cluster)
     /// <param name="copyAgain">These topics are copied from their start.</param>
     public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
     {
-        var status = (await CallAsync(BackupAction.CopyNow, new() { Topics = [.. copyAgain] })).Status!;
+        // The time is read first, because the round may begin before the response to its request is made.
+        var status = (await CallAsync(BackupAction.Describe)).Status!;
+        await CallAsync(BackupAction.CopyNow, new() { Topics = [.. copyAgain] });
         for (var (askedMs, soundAt) = (status.WallClockMs, cluster.Time.GetTimestamp()); status.CompleteMs < askedMs; )
         {
             if (ProblemOf(status) is not { } problem)

@@ -20,7 +20,7 @@ internal sealed class RecordCopy(BackupContext node, StepSender steps, BackupTer
     private int _objectCount;
 
     /// <summary>S3 takes this in one request.</summary>
-    private static int PackBytesMax => Knob.Of(8 << 20, min: 256);
+    private static int PackBytesMax => Knob.Of(8 << 20, min: 1_024);
 
     /// <summary>Adds the new extents to the point, and gives its time to the topics that are whole.</summary>
     public async Task RunAsync(BackupPoint point, MetadataImage image)

@@ -68,11 +68,12 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
     {
         var image = metadata.Current;
         var topic = byId ? image.FindTopic(asked.TopicId) : image.FindTopic(asked.Name);
+        var isHidden = topic is not null && image.IsRestoring(topic.Name);
         var unknownTopic = byId ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
         var existing = new List<OffsetCommitRequest.OffsetCommitRequestPartition>();
         foreach (var partition in asked.Partitions)
         {
-            if (topic?.Partitions.ContainsKey(partition.PartitionIndex) == true)
+            if (topic?.Partitions.ContainsKey(partition.PartitionIndex) == true && !isHidden)
             {
                 existing.Add(partition);
                 continue;

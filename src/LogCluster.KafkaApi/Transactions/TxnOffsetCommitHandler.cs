@@ -87,7 +87,8 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
         ErrorCode Missing(TopicPartition id) =>
             context.Version >= TopicIdVersion && id.Topic.Length == 0 ? ErrorCode.UnknownTopicId : ErrorCode.UnknownTopicOrPartition;
 
-        bool Exists(TopicPartition id) => image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true;
+        bool Exists(TopicPartition id) =>
+            image.FindTopic(id.Topic)?.Partitions.ContainsKey(id.Partition) == true && !image.IsRestoring(id.Topic);
     }
 
     private async ValueTask<ErrorCode> VerifyAsync(TxnOffsetCommitRequest request, short version, Func<bool> renewGuard)

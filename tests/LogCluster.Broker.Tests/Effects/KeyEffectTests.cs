@@ -35,6 +35,16 @@ public sealed class KeyEffectTests
                 "controller.quorum.voters",
             ]
         ),
+        ("LogCluster.Broker.Tests/Backups/BackedUpCluster.cs", ["logcluster.backup.url"]),
+        ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
+        (
+            "LogCluster.Broker.Tests/Backups/BackupRoundTests.cs",
+            ["logcluster.backup.id", "logcluster.backup.lag.ms", "logcluster.backup.retention.ms"]
+        ),
+        (
+            "LogCluster.Broker.Tests/Backups/TopicRestoreTests.cs",
+            ["logcluster.backup.max.bytes.per.second", "restore.incomplete", "restore.source"]
+        ),
         (
             "LogCluster.Broker.Tests/Tiering/TieringSettingsTests.cs",
             [

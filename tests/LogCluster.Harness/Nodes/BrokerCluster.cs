@@ -18,6 +18,8 @@ public sealed class BrokerCluster : IBrokers
     private readonly string[] _settings;
     private readonly Func<int, string[]> _settingsOf;
 
+    private string[] _through = [];
+
     private BrokerCluster(string executable, Func<int, string[]> settingsOf, string[] settings)
     {
         _executable = executable;
@@ -46,6 +48,10 @@ public sealed class BrokerCluster : IBrokers
     /// <param name="settingsOf">Additional settings for each node; <c>{data}</c> in them stands for its data directory.</param>
     public static Task<BrokerCluster> StartAsync(int count, Func<int, string[]> settingsOf, params string[] settings) =>
         StartAsync(new BrokerCluster(Executables.Server, settingsOf, settings), count);
+
+    /// <summary>Starts three nodes through a command such as <c>env</c>.</summary>
+    public static Task<BrokerCluster> StartThroughAsync(string[] command, Func<int, string[]> settingsOf) =>
+        StartAsync(new BrokerCluster(Executables.Server, settingsOf, []) { _through = command }, count: 3);
 
     /// <summary>Formats and starts three nodes with another release of <c>logcluster</c>.</summary>
     public static Task<BrokerCluster> StartReleaseAsync(string executable, Func<int, string[]> settingsOf, params string[] settings) =>
@@ -157,7 +163,7 @@ public sealed class BrokerCluster : IBrokers
             .. _settingsOf(id),
             .. settings,
         ];
-        var node = id <= _nodes.Count ? _nodes[id - 1].With(all) : BrokerProcess.Create(all);
+        var node = id <= _nodes.Count ? _nodes[id - 1].With(all) : BrokerProcess.CreateThrough(_through, all);
         node.Executable = _executable;
         if (id <= _nodes.Count)
             _nodes[id - 1] = node;

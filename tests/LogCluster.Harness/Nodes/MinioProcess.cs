@@ -31,6 +31,9 @@ public sealed class MinioProcess : IAsyncDisposable
     /// <summary>The setting that gives a node this bucket.</summary>
     public string Setting => $"logcluster.remote.log.storage.url=s3://{Bucket}/cluster?endpoint=http://{_address}";
 
+    /// <summary>A place for a backup in this bucket.</summary>
+    public string BackupAddress => $"s3://{Bucket}/backups?endpoint=http://{_address}";
+
     public static async Task<MinioProcess> StartAsync(string host = "127.0.0.1")
     {
         var minio = new MinioProcess(host);
@@ -82,8 +85,8 @@ public sealed class MinioProcess : IAsyncDisposable
     /// <summary>The keys whose multipart uploads are neither completed nor aborted.</summary>
     public Task<List<string>> ListUnfinishedAsync() => KeysOfAsync("?uploads=");
 
-    /// <summary>Downloads an object, and discards it.</summary>
-    public Task DownloadAsync(string key) => Request($"/{key}", "--output", "/dev/null").RunAsync();
+    /// <summary>Downloads objects over one connection, and discards them.</summary>
+    public Task DownloadAsync(params string[] keys) => Request($"/{{{string.Join(',', keys)}}}", "--output", "/dev/null").RunAsync();
 
     private async Task<List<string>> KeysOfAsync(string query) =>
         [

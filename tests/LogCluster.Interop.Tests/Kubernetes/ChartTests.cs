@@ -244,6 +244,24 @@ public sealed class ChartTests
     }
 
     [HelmFact]
+    public async Task A_backup_needs_no_tiered_storage_and_its_key_stays_in_a_secret()
+    {
+        var manifest = await Helm.TemplateAsync(
+            "--set",
+            "backup.url=s3://safe/mine,backup.keepDays=30,backup.keySecret=safe,bucket.secret=keys"
+        );
+        string[] expected =
+        [
+            "logcluster.backup.url=s3://safe/mine",
+            "logcluster.backup.retention.ms=2592000000",
+            "{name: \"safe\", key: key}",
+            "AWS_SECRET_ACCESS_KEY",
+        ];
+        Assert.All(expected, part => Assert.Contains(part, manifest, StringComparison.Ordinal));
+        Assert.DoesNotContain("remote.log.storage.url", manifest, StringComparison.Ordinal);
+    }
+
+    [HelmFact]
     public async Task A_role_for_the_bucket_needs_no_secret()
     {
         var manifest = await Helm.TemplateAsync(

@@ -19,21 +19,21 @@ public sealed class MaintenanceTests
             await shell.RunAsync("! helm upgrade mine helm/logcluster --set replicas=1 2>&1"),
             StringComparison.Ordinal
         );
-        await shell.FollowAsync("backup.md", "Back up on Kubernetes");
+        await shell.FollowAsync("disk-copies.md", "Back up on Kubernetes");
         Assert.Equal("saved", await shell.ConsumeAsync());
         await shell.RunAsync("kubectl exec mine-0 -- logctl topics delete orders --execute");
 
         await shell.FollowAsync("kubernetes.md", "Stop it");
         await shell.RunAsync("mv mine-2.tar.gz whole; head -c 100 whole >mine-2.tar.gz");
-        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => shell.FollowAsync("backup.md", "Restore on Kubernetes"));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => shell.FollowAsync("disk-copies.md", "Restore on Kubernetes"));
         Assert.Contains("mine-2.tar.gz: unexpected end of file", refusal.Message, StringComparison.Ordinal);
         await shell.RunAsync("kubectl exec mine-shell-2 -- test -s /var/lib/logcluster/data/meta.properties; mv whole mine-2.tar.gz");
-        await shell.FollowAsync("backup.md", "Restore on Kubernetes");
+        await shell.FollowAsync("disk-copies.md", "Restore on Kubernetes");
         await shell.ProduceAsync("original");
 
-        await shell.FollowAsync("backup.md", "Restore into another namespace");
+        await shell.FollowAsync("disk-copies.md", "Restore into another namespace");
         await shell.FollowAsync("kubernetes.md", "Stop it");
-        await shell.FollowAsync("backup.md", "Restore on Kubernetes");
+        await shell.FollowAsync("disk-copies.md", "Restore on Kubernetes");
         await shell.ProduceAsync("copy");
         Assert.Equal(("saved\noriginal", "saved\ncopy"), (await shell.ConsumeAsync("-n saved mine-0"), await shell.ConsumeAsync()));
     }

@@ -46,7 +46,9 @@ public sealed partial class AlertTests
             var consuming = ConsumeAsync(consumer, stop.Token);
             await prometheus.UntilDataAsync(await DashboardQueriesAsync());
             // Other programs may fill the disk of the machine.
-            Assert.Empty(await prometheus.QueryAsync("ALERTS{alertstate=\"firing\",alertname!=\"LogClusterDiskFullSoon\"}"));
+            Assert.Empty(
+                await prometheus.QueryAsync("ALERTS{alertstate=\"firing\",alertname!=\"LogClusterDiskFullSoon\",severity!=\"info\"}")
+            );
             await stop.CancelAsync();
             await consuming;
         }
@@ -77,7 +79,7 @@ public sealed partial class AlertTests
             AlertName()
                 .Matches(rules)
                 .Select(alert => alert.Groups["name"].Value)
-                .Except([OfListener])
+                .Except([OfListener, "LogClusterBackupLate"])
                 .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterAmqp", StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterBucket", StringComparison.Ordinal))
@@ -121,6 +123,8 @@ public sealed partial class AlertTests
             $"logcluster.http.listener=127.0.0.1:{port}",
             $"log.dirs={{data}},{disk.Path}",
             "logcluster.remote.log.storage.url={data}/gone",
+            "logcluster.backup.url={data}/gone",
+            "logcluster.backup.lag.ms=1000",
             "remote.log.manager.task.interval.ms=200"
         );
         var rules = Shorten(await File.ReadAllTextAsync(Path.Combine(Files, "alerts.yaml")));
@@ -135,6 +139,7 @@ public sealed partial class AlertTests
         var growing = disk.GrowAsync(stop.Token);
         await prometheus.UntilDataAsync([
             Fired("LogClusterBucketFailing"),
+            Fired("LogClusterBackupLate"),
             Fired("LogClusterBucketFailingFillsDisk", $"directory=\"{disk.Path}\""),
         ]);
         await stop.CancelAsync();

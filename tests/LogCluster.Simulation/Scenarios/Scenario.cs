@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Backups;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Consumers;
@@ -37,6 +38,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
+        new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];
 

@@ -39,7 +39,7 @@ internal static class RestoreEndCommands
                 settings.Add(
                     (await context.Admin.Configs.ReadTopicsAsync(topics, key)).ToLookup(
                         one => one.Topic,
-                        one => Units.ShowSetting(key, one.Value) ?? one.Value,
+                        one => one.Value == "-1" ? "unlimited" : Units.ShowSetting(key, one.Value) ?? one.Value,
                         StringComparer.Ordinal
                     )
                 );

@@ -1,0 +1,128 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+
+namespace LogCluster.Broker.Tests.Backups;
+
+/// <summary>What an operator does with backups. Node 1 is the director.</summary>
+internal static class BackedUpCluster
+{
+    public const string Address = "s3://bucket/backups";
+
+    private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(100);
+
+    public static TestCluster WithBackup(int count, params (string Key, string Value)[] config) =>
+        TestCluster.Combined(count, SettingsFor(count, config));
+
+    /// <summary>An empty cluster that has only the bucket of the source. Its clock goes on from the source's.</summary>
+    public static TestCluster Successor(this TestCluster source, int count, params (string Key, string Value)[] config)
+    {
+        var target = TestCluster.Seeded(12, count, SettingsFor(count, config));
+        foreach (var (key, bytes) in source.Bucket.Objects)
+            target.Bucket.Objects.Add(key, bytes);
+        target.World.RunFor(source.World.Now);
+        return target;
+    }
+
+    public static BackupRequest TopicNamed(string name, string newName = "", long atMs = -1) =>
+        new()
+        {
+            Scope = (sbyte)RestoreScope.Topic,
+            Name = name,
+            NewName = newName,
+            AtMs = atMs,
+        };
+
+    public static BackupRequest Everything(string key = "") =>
+        new()
+        {
+            Scope = (sbyte)RestoreScope.All,
+            Address = Address,
+            Key = key,
+        };
+
+    /// <summary>The topic of <see cref="TieredCluster"/>, but not tiered.</summary>
+    public static Task CreatePlainAsync(this TestCluster cluster, params (string Key, string? Value)[] configs) =>
+        cluster.CreateTieredAsync([("remote.storage.enable", null), ("local.retention.bytes", null), .. configs]);
+
+    public static List<string> KeysWith(this TestCluster cluster, string part) =>
+        [.. cluster.Bucket.Objects.Keys.Where(key => key.Contains(part, StringComparison.Ordinal))];
+
+    public static async Task<BackupResponse> TryAsync(this TestConnection connection, BackupAction action, BackupRequest? request = null)
+    {
+        (request ??= new()).Action = (sbyte)action;
+        var response = await connection.CallAsync(new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) }, version: 0);
+        return VersionPrefix.Decode<BackupResponse>(response.Backup)!;
+    }
+
+    /// <summary>Repeats the call after an error that may pass, and expects success.</summary>
+    public static async Task<BackupResponse> OperateAsync(this TestCluster cluster, BackupAction action, BackupRequest? request = null)
+    {
+        using var connection = await cluster.ConnectAsync(1);
+        for (var attempt = 0; ; attempt++, await cluster.Delay(PollPause))
+        {
+            var response = await connection.TryAsync(action, request);
+            if (response.ErrorCode == ErrorCode.None)
+                return response;
+            Assert.True(response.ErrorCode.IsRetriable() && attempt < 100, response.ErrorMessage);
+        }
+    }
+
+    public static async Task<BackupResponse.BackupStatus> StatusAsync(this TestCluster cluster) =>
+        (await cluster.OperateAsync(BackupAction.Describe)).Status!;
+
+    /// <summary>Returns the time of a point that has everything up to now.</summary>
+    public static async Task<long> BackUpAsync(this TestCluster cluster, params string[] again)
+    {
+        var status = (await cluster.OperateAsync(BackupAction.CopyNow, new() { Topics = [.. again] })).Status!;
+        for (var askedMs = status.WallClockMs; status.CompleteMs < askedMs; status = await cluster.StatusAsync())
+        {
+            Assert.True(
+                status.WallClockMs < askedMs + 120_000,
+                status.Problem + string.Concat(status.Topics.Select(topic => topic.Problem))
+            );
+            await cluster.Delay(PollPause);
+        }
+
+        return status.CompleteMs;
+    }
+
+    /// <summary>Runs a restore to its end. Only the named items may fail.</summary>
+    public static async Task<BackupResponse.RestoreReport> RestoreAsync(
+        this TestCluster cluster,
+        BackupRequest request,
+        params string[] failing
+    )
+    {
+        var report = (await cluster.OperateAsync(BackupAction.Restore, request)).Restore!;
+        for (; report.IsRunning; await cluster.Delay(PollPause))
+            report = (await cluster.OperateAsync(BackupAction.DescribeRestore)).Restore!;
+        Assert.True(report.Problem.Length == 0, report.Problem);
+        var failed = report.Items.FindAll(item => (RestoreState)item.State == RestoreState.Failed);
+        Assert.True(
+            failing.SequenceEqual(failed.Select(item => item.Name), StringComparer.Ordinal),
+            string.Concat(failed.Select(item => item.Problem))
+        );
+        Assert.Empty(cluster.Failures);
+        return report;
+    }
+
+    public static async Task ReleaseAsync(this TestCluster cluster) =>
+        await cluster.OperateAsync(BackupAction.Release, new() { Topics = (await cluster.StatusAsync()).Unreleased });
+
+    private static (string Key, string Value)[] SettingsFor(int count, (string Key, string Value)[] config) =>
+        [
+            ("logcluster.backup.url", Address),
+            ("offsets.topic.num.partitions", "1"),
+            ("transaction.state.log.num.partitions", "1"),
+            ("log.initial.task.delay.ms", "0"),
+            ("log.retention.check.interval.ms", "1000"),
+            ("log.cleaner.backoff.ms", "1000"),
+            AmqpNodes.Listener,
+            .. TieredCluster.ReplicasFor(count),
+            .. config,
+        ];
+}

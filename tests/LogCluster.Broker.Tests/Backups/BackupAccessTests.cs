@@ -1,0 +1,110 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
+using static LogCluster.Broker.Tests.Support.AclRequests;
+
+namespace LogCluster.Broker.Tests.Backups;
+
+public sealed class BackupAccessTests
+{
+    private const string Key = "a key of the operator";
+
+    [Fact]
+    public void The_status_needs_describe_on_the_cluster_and_all_else_more()
+    {
+        using var cluster = WithBackup(1, Open);
+        cluster.Run(1, async connection =>
+        {
+            await connection.CreateTopicAsync("secret");
+            await cluster.BackUpAsync();
+            await connection.AddAclsAsync(Allow(AclOperation.Describe, Resource.Cluster), Deny(AclOperation.All, Resource.Topic("secret")));
+
+            Assert.Empty((await cluster.StatusAsync()).Topics);
+            foreach (var action in Enum.GetValues<BackupAction>().Except([BackupAction.Describe]))
+                Assert.Equal(
+                    ErrorCode.ClusterAuthorizationFailed,
+                    (await connection.TryAsync(action, TopicNamed("secret", "mine"))).ErrorCode
+                );
+            var step = await connection.CallAsync(
+                new DescribeClusterRequest { BackupStep = VersionPrefix.Encode(new BackupStep()) },
+                version: 0
+            );
+            Assert.Contains("CLUSTER_ACTION", VersionPrefix.Decode<BackupStepResult>(step.Backup)!.Problem, StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
+    public void An_empty_cluster_gets_users_rights_and_quotas_but_only_with_the_key()
+    {
+        using var source = WithTenants();
+        using var target = source.Successor(1, Open);
+        target.Run(1, async connection =>
+        {
+            foreach (var key in new[] { "", "another key altogether" })
+                Assert.Equal(ErrorCode.InvalidRequest, (await connection.TryAsync(BackupAction.Restore, Everything(key))).ErrorCode);
+            Assert.Null(target.Image.FindTopic("shop.orders"));
+
+            await target.RestoreAsync(Everything(Key));
+            Assert.Equal((2, 2, 2), await CountAccessAsync(connection));
+        });
+    }
+
+    [Fact]
+    public void A_tenant_comes_alone_and_gets_its_access_only_on_request()
+    {
+        using var source = WithTenants();
+        using var target = source.Successor(1, Open);
+        target.Run(1, async connection =>
+        {
+            var request = new BackupRequest
+            {
+                Scope = (sbyte)RestoreScope.Tenant,
+                Name = "shop",
+                Address = Address,
+                Key = Key,
+            };
+            Assert.Equal("shop.orders", Assert.Single((await target.RestoreAsync(request)).Items).Name);
+            Assert.Equal((0, 0, 0), await CountAccessAsync(connection));
+
+            request.WithUsers = 1;
+            await target.RestoreAsync(request);
+            Assert.Equal((1, 1, 1), await CountAccessAsync(connection));
+        });
+    }
+
+    private static TestCluster WithTenants()
+    {
+        var cluster = WithBackup(1, [.. Open, ("logcluster.backup.key", Key)]);
+        cluster.Run(1, async connection =>
+        {
+            foreach (var name in new[] { "shop", "shopping" })
+            {
+                await connection.CreateTopicAsync($"{name}.orders");
+                await connection.AddAclsAsync(Allow(AclOperation.Read, Resource.Topic($"{name}.orders"), name));
+                await connection.CallAsync(QuotaOfUser(name, "producer_byte_rate", 1_000), version: 1);
+                var user = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion
+                {
+                    Name = name,
+                    Mechanism = 1,
+                    Iterations = 4_096,
+                    Salt = new byte[8],
+                    SaltedPassword = new byte[32],
+                };
+                await connection.CallAsync(new AlterUserScramCredentialsRequest { Upsertions = [user] }, version: 0);
+            }
+
+            await cluster.BackUpAsync();
+        });
+        return cluster;
+    }
+
+    private static async Task<(int Users, int Acls, int Quotas)> CountAccessAsync(TestConnection connection) =>
+        (
+            (await connection.CallAsync(new DescribeUserScramCredentialsRequest(), version: 0)).Results.Count,
+            (await connection.CallAsync(new AclFilter().ToRequest(), version: 3)).Resources.Count,
+            (await connection.CallAsync(new DescribeClientQuotasRequest(), version: 1)).Entries!.Count
+        );
+}

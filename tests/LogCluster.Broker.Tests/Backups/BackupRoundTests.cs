@@ -1,0 +1,137 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using LogCluster.Simulation.Buckets;
+using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Backups;
+
+public sealed class BackupRoundTests
+{
+    [Fact]
+    public void An_idle_cluster_stays_within_its_lag_with_one_object_for_each_round()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "20000"));
+        cluster.Run(1, async connection =>
+        {
+            await connection.CreateTopicAsync(Name, partitions: 50);
+            await cluster.FillAsync(0, 10);
+            await cluster.Delay(TimeSpan.FromSeconds(15));
+            var before = cluster.Bucket.Objects.Count;
+            await cluster.Delay(TimeSpan.FromSeconds(60));
+
+            Assert.Equal(before + 6, cluster.Bucket.Objects.Count);
+            Assert.Equal(cluster.LogOf(1).SizeBytes, cluster.KeysWith(".pack").Sum(key => cluster.Bucket.Objects[key].Length));
+            var status = await cluster.StatusAsync();
+            Assert.InRange(status.WallClockMs - status.Topics[0].TimeMs, 0, 10_000);
+        });
+    }
+
+    [Theory]
+    [InlineData("delete", BucketFault.Refuses)]
+    [InlineData("delete", BucketFault.Hangs)]
+    [InlineData("compact", BucketFault.Refuses)]
+    public void Retention_and_compaction_wait_for_a_backup_that_is_late(string policy, BucketFault fault)
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "20000"));
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync(("cleanup.policy", policy), ("retention.bytes", "1"));
+            await cluster.BackUpAsync();
+            cluster.Bucket.Faults = (_, _) => fault;
+            foreach (var value in ValuesOf(0, 20))
+                await connection.ProduceAsync(Name, Batches.Keyed(Batches.FirstTimestampMs, "k", value));
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+            Assert.True((await cluster.StatusAsync()).IsLate);
+            Assert.Equal(ValuesOf(0, 20), await cluster.ReadAsync());
+
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+            var wholeMs = await cluster.BackUpAsync();
+            await cluster.UntilAsync(() => cluster.LogOf(1).SizeBytes < 3_000);
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(TopicNamed(Name, atMs: wholeMs));
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+            Assert.Equal(ValuesOf(0, 20), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void Old_points_go_with_the_records_that_only_they_need()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "4000"), ("logcluster.backup.retention.ms", "20000"));
+        cluster.Run(1, async connection =>
+        {
+            var gone = await connection.CreateTopicAsync("gone");
+            await connection.ProduceAsync("gone", Batches.Of("a"));
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 10);
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync("gone");
+            await cluster.Delay(TimeSpan.FromSeconds(18));
+            Assert.NotEmpty(cluster.KeysWith($"{gone}"));
+
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            Assert.Empty(cluster.KeysWith($"{gone}"));
+            Assert.InRange(cluster.KeysWith("/points/").Count, 10, 13);
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(TopicNamed(Name));
+            Assert.Equal(ValuesOf(0, 10), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void A_log_that_has_lost_its_end_and_has_grown_again_is_copied_anew()
+    {
+        using var cluster = WithBackup(1);
+        var beforeMs = 0L;
+        cluster.Run(async () =>
+        {
+            await cluster.CreatePlainAsync(("internal.segment.bytes", null));
+            await cluster.FillAsync(0, 100);
+            beforeMs = await cluster.BackUpAsync();
+        });
+        cluster.Bucket.Faults = (_, _) => BucketFault.Refuses;
+        cluster.Machine(1).Crash(powerLoss: true);
+        cluster.Start(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            Assert.InRange(cluster.LogOf(1).LogEndOffset, 0, 99);
+            await cluster.FillAsync(200, 310);
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+            await cluster.BackUpAsync();
+
+            await cluster.RestoreAsync(TopicNamed(Name, "after"));
+            await cluster.RestoreAsync(TopicNamed(Name, "before", beforeMs));
+            Assert.Equal(await cluster.ReadAsync(), await connection.ReadCommittedAsync("after"));
+            Assert.Equal(ValuesOf(0, 100), await connection.ReadCommittedAsync("before"));
+        });
+    }
+
+    [Fact]
+    public void A_restored_cluster_has_a_folder_and_producer_ids_of_its_own()
+    {
+        using var source = WithBackup(1);
+        var (id, producerId) = ("", 0L);
+        source.Run(1, async connection =>
+        {
+            await source.CreatePlainAsync();
+            await source.BackUpAsync();
+            (id, producerId) = ((await source.StatusAsync()).BackupId, (await connection.InitAsync("after the point")).ProducerId);
+        });
+        using var target = source.Successor(1, ("logcluster.backup.id", id), ("logcluster.backup.retention.ms", "1000"));
+        target.Run(1, async connection =>
+        {
+            await target.RestoreAsync(Everything());
+            await target.FillAsync(0, 5);
+            await target.BackUpAsync();
+            await target.Delay(TimeSpan.FromSeconds(5));
+
+            Assert.Equal(source.KeysWith(id), target.KeysWith(id));
+            Assert.True((await connection.InitAsync("new")).ProducerId > producerId);
+        });
+    }
+}

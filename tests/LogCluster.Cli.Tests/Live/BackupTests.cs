@@ -1,0 +1,38 @@
+using LogCluster.Cli.Tests.Support;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>What can go wrong with a backup in a directory. The page about backups runs the usual way.</summary>
+public sealed class BackupTests : IDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+
+    [Fact]
+    public async Task The_tools_say_what_is_missing_and_what_is_damaged()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create hurt sound");
+        await logctl.LinesAsync("produce hurt", "a\n");
+        (await logctl.RunAsync("backup status")).Failed(1, "There is no backup");
+        (await logctl.RunAsync("restore topic hurt")).Failed(1, "this cluster has no backup");
+        (await logctl.RunAsync($"backup start {_directory.Path}/none")).Failed(1, "Cannot back up");
+        (await logctl.RunAsync($"backup start {_directory.Path} --lag soon")).Failed(2, "use a duration");
+
+        await logctl.LinesAsync($"backup start {_directory.Path} --lag 1d");
+        await logctl.LinesAsync("backup now");
+        Assert.Equal(["hurt ok", "sound ok"], await logctl.ColumnsAsync("backup status", "topic", "state"));
+        Assert.Contains("you can take that back", $"{await logctl.RunAsync("topics delete hurt")}", StringComparison.Ordinal);
+        (await logctl.RunAsync("restore topic hurt --execute")).Failed(1, "never writes over");
+        (await logctl.RunAsync("restore topic other")).Failed(1, "has no topic other");
+
+        await node.KillAsync();
+        var pack = Assert.Single(Directory.GetFiles(_directory.Path, "*.pack", SearchOption.AllDirectories));
+        await File.WriteAllTextAsync(pack, "rot");
+        var verified = (await logctl.RunAsync($"backup verify {_directory.Path} --json")).EndedWith(1);
+        Assert.Equal(["damaged", "ok"], verified.Objects.Select(row => $"{row.GetProperty("result")}"), StringComparer.Ordinal);
+        Assert.Contains(Path.GetFileName(pack), verified.Errors, StringComparison.Ordinal);
+    }
+
+    public void Dispose() => _directory.Dispose();
+}

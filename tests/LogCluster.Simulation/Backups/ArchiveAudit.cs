@@ -1,0 +1,31 @@
+using LogCluster.Archive;
+using LogCluster.Storage.Objects;
+
+namespace LogCluster.Simulation.Backups;
+
+/// <summary>Reads all points of the one backup in a bucket. A sweep must have left every object that any of them names.</summary>
+internal static class ArchiveAudit
+{
+    /// <summary>Returns the time of any point that has all topics.</summary>
+    public static async Task<long> ChoosePointAsync(SimulatedWorld world, SimulatedNode machine)
+    {
+        using var store = world.Bucket.Open(machine);
+        var place = new BackupPlace(BucketAddress.Parse(BackupScenario.Address, ""), store, machine.Time, CancellationToken.None);
+        var (archive, _) = (await place.FindBackupsAsync()).Single();
+        var complete = new List<long>();
+        foreach (var name in await archive.ListPointsAsync())
+        {
+            var point = await archive.ReadAsync(name);
+            foreach (var topic in point.Topics)
+            {
+                if ((await TopicCheck.RunAsync(archive, topic)).Damage is [var damage, ..])
+                    throw world.Fail($"in the point {name}, {damage}");
+            }
+
+            if (point.CompleteMs == point.TimeMs && point.Positions.Count > 0)
+                complete.Add(point.TimeMs);
+        }
+
+        return complete.Count > 0 ? complete[world.Random.Next(complete.Count)] : throw world.Fail("no complete point is left");
+    }
+}

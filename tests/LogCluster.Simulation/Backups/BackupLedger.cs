@@ -1,0 +1,41 @@
+namespace LogCluster.Simulation.Backups;
+
+/// <summary>The numbers that the source has acknowledged in each flow, with the times of their acknowledgements.</summary>
+internal sealed class BackupLedger
+{
+    /// <summary>The record at each offset has that number.</summary>
+    public const string Events = "events";
+
+    /// <summary>A compacted topic: the key is the remainder of the number.</summary>
+    public const string Latest = "latest";
+
+    /// <summary>A transaction writes the number of an event to both partitions, and commits the offset behind it.</summary>
+    public const string Copies = "copies";
+
+    /// <summary>The queue that gets the messages that expire in another.</summary>
+    public const string Dead = "dead";
+
+    /// <summary>The queue behind a delayed exchange.</summary>
+    public const string Due = "due";
+
+    public const string Group = "copier";
+    public const int KeyCount = 5;
+
+    private readonly List<(string Flow, int Number, long AtMs)> _acknowledged = [];
+
+    public int Count => _acknowledged.Count;
+
+    public int CheckedCount { get; private set; }
+
+    public int EventCount { get; set; }
+
+    public void Add(string flow, int number, long wallClockMs) => _acknowledged.Add((flow, number, wallClockMs));
+
+    /// <summary>The numbers that a point of this time must have.</summary>
+    public List<int> Before(string flow, long timeMs)
+    {
+        var numbers = _acknowledged.Where(one => one.Flow == flow && one.AtMs < timeMs).Select(one => one.Number).ToList();
+        CheckedCount += numbers.Count;
+        return numbers;
+    }
+}

@@ -1,0 +1,43 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using LogCluster.Simulation.Amqp;
+using LogCluster.Simulation.Clusters;
+
+namespace LogCluster.Simulation.Backups;
+
+/// <summary>An operator that waits until the backup has all that was acknowledged before its start.</summary>
+internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(workload, name)
+{
+    protected override async Task RunAsync()
+    {
+        for (
+            var (askedMs, end) = (NowMs, World.Now + (3 * ProgressMax));
+            (await OperateAsync(BackupAction.Describe)).Status is { } status && status.CompleteMs < askedMs;
+            await Delay(200)
+        )
+        {
+            if (World.Now > end)
+                throw World.Fail(
+                    $"the backup stays behind: {status.Problem} {string.Join(' ', status.Topics.Select(topic => topic.Problem))}"
+                );
+        }
+    }
+
+    /// <summary>No fault excuses a refusal.</summary>
+    protected async Task<BackupResponse> OperateAsync(BackupAction action, BackupRequest? request = null)
+    {
+        (request ??= new()).Action = (sbyte)action;
+        BackupResponse result = null!;
+        await RepeatAsync(Director, new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) }, version: 0, response =>
+        {
+            result = VersionPrefix.Decode<BackupResponse>(response.Backup)!;
+            return result.ErrorCode == ErrorCode.InvalidRequest
+                ? throw World.Fail($"{action} is refused: {result.ErrorMessage}")
+                : result.ErrorCode;
+        });
+        return result;
+    }
+
+    private int Director() => Cluster.Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;
+}
