@@ -47,7 +47,9 @@ public sealed class BackupArchive(BackupPlace place, string id)
 
     public Task WritePackAsync(Uuid topicId, string name, ReadOnlyMemory<byte> batches) => place.PutAsync(KeyOf(topicId, name), batches);
 
-    /// <summary>Reads the last byte of an extent. That shows a store that only says yes, and a directory that brokers do not share.</summary>
+    /// <summary>
+    /// Reads the last byte of an extent. That shows a store that only says yes, and a directory that brokers do not share.
+    /// </summary>
     public Task ConfirmAsync(Uuid topicId, Extent extent) =>
         place.ReadAsync(KeyOf(topicId, extent.Pack), extent.Position + extent.LengthBytes - 1, new byte[1]);
 

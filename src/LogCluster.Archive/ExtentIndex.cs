@@ -22,7 +22,9 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
         return [.. extents, .. topic.Extents.Where(Counts)];
     }
 
-    /// <summary>As <see cref="ReadAsync()"/>, by partition. Throws <see cref="InvalidDataException"/> if they leave an offset out.</summary>
+    /// <summary>
+    /// As <see cref="ReadAsync()"/>, by partition. Throws <see cref="InvalidDataException"/> if they leave an offset out.
+    /// </summary>
     public async Task<ILookup<int, Extent>> ReadWholeAsync()
     {
         var extents = (await ReadAsync()).ToLookup(extent => extent.Partition);

@@ -10,7 +10,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Backup;
 
-/// <summary>Backups and restores on one broker: it serves the steps of the director, and on the director the operators. Thread-safe.</summary>
+/// <summary>
+/// Backups and restores on one broker: it serves the steps of the director, and on the director the operators. Thread-safe.
+/// </summary>
 public sealed class BackupService
 {
     private const int KeyLengthMin = 16;

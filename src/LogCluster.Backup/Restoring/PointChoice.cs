@@ -30,10 +30,11 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
             chosen = await ReadAsync(archive, Math.Min(timeMs, chosen.Point.TimeMs - 1));
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
             throw new InvalidDataException($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}");
-        if (chosen.Deleted.ToList() is [.., var last] deleted)
+        var deleted = chosen.Deleted.Select(item => item.Name).Distinct(StringComparer.Ordinal);
+        if (chosen.Deleted.LastOrDefault() is { } last)
             notes.Add(
                 chosen.IsWide
-                    ? $"Only earlier points have {Excerpt.OfNames([.. deleted.Select(item => item.Name).Distinct(StringComparer.Ordinal)])}. Restore those by name."
+                    ? $"Only earlier points have {Excerpt.OfNames([.. deleted])}. Restore those by name."
                     : $"An earlier {Wanted} was deleted. To get that one, add --at {Show(last.TimeMs)}."
             );
         return (archive, chosen);

@@ -90,7 +90,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         topic.Id = image.Topics[topic.Name].Id;
     }
 
-    /// <summary>A group that has settings keeps them. Records that belong together go in one request, as each adds only what is missing.</summary>
+    /// <summary>
+    /// A group that has settings keeps them. Records that belong together go in one request, as each adds only what is missing.
+    /// </summary>
     private async Task WriteMetadataAsync()
     {
         var (selection, image) = (plan.Selection, node.Image);

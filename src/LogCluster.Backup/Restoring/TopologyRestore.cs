@@ -76,7 +76,9 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             );
     }
 
-    /// <summary>A policy may limit the length or the life of any queue, so it returns only where all that it claims is being restored.</summary>
+    /// <summary>
+    /// A policy may limit the length or the life of any queue, so it returns only where all that it claims is being restored.
+    /// </summary>
     private async Task AddAsync(PolicyRecord policy)
     {
         var topology = await Definitions.OpenTopologyAsync(node);

@@ -96,7 +96,9 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
     }
 
-    /// <summary>Gives the point the topics and partitions of an image. Their entries are shared with the former point until replaced.</summary>
+    /// <summary>
+    /// Gives the point the topics and partitions of an image. Their entries are shared with the former point until replaced.
+    /// </summary>
     private void FollowTopics(MetadataImage image)
     {
         var known = _point.Topics.ToDictionary(topic => topic.Id);

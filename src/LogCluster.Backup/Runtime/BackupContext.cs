@@ -107,7 +107,9 @@ public sealed class BackupContext
         await FetchImageAsync();
     }
 
-    /// <summary>Throws <see cref="IOException"/> for an error that may pass, and <see cref="InvalidDataException"/> for any other.</summary>
+    /// <summary>
+    /// Throws <see cref="IOException"/> for an error that may pass, and <see cref="InvalidDataException"/> for any other.
+    /// </summary>
     internal static void Check(ErrorCode error, string? message = null)
     {
         var reason = message?.TrimEnd('.') ?? $"the cluster answers {error}";

@@ -5,7 +5,9 @@ using LogCluster.Security;
 
 namespace LogCluster.Backup.Runtime;
 
-/// <summary>Puts settings, ACLs, quotas and users into a point, and reads them from one. An instance belongs to the loop of rounds.</summary>
+/// <summary>
+/// Puts settings, ACLs, quotas and users into a point, and reads them from one. An instance belongs to the loop of rounds.
+/// </summary>
 internal sealed class SavedMetadata(BackupContext node)
 {
     /// <summary>Deriving a key is slow on purpose, and users seldom change.</summary>

@@ -48,7 +48,9 @@ internal sealed class CoordinatorSteps(BackupContext node)
         }
     }
 
-    /// <summary>Waits for the markers of the transactions that are committing now. The excerpt gets the topics that still lack one.</summary>
+    /// <summary>
+    /// Waits for the markers of the transactions that are committing now. The excerpt gets the topics that still lack one.
+    /// </summary>
     public async Task AwaitMarkersAsync(int shard, BackupPoint excerpt)
     {
         var startedAt = node.Time.GetTimestamp();

@@ -5,7 +5,9 @@ using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Steps;
 
-/// <summary>Notes in an excerpt how far the logs of this leader reach, and tells replicas what the backup still needs. Thread-safe.</summary>
+/// <summary>
+/// Notes in an excerpt how far the logs of this leader reach, and tells replicas what the backup still needs. Thread-safe.
+/// </summary>
 internal sealed class LogMarks(BackupContext node)
 {
     /// <summary>A log is not copied again for less garbage than this.</summary>

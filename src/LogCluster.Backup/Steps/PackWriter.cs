@@ -71,7 +71,9 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
         return extent;
     }
 
-    /// <summary>Any replica will do that has the marked records. Compaction passes the mark only on a disk that is short of space.</summary>
+    /// <summary>
+    /// Any replica will do that has the marked records. Compaction passes the mark only on a disk that is short of space.
+    /// </summary>
     private static void CheckUnchanged(Partition replica, SavedPartition saved)
     {
         if (!LogMarks.HasEndOf(saved, replica.Log))

@@ -10,7 +10,9 @@ using LogCluster.Storage.Objects;
 
 namespace LogCluster.Broker.Parts;
 
-/// <summary>Backups and restores on a broker. It builds them at their first use, and runs no loop until the backup is on. Thread-safe.</summary>
+/// <summary>
+/// Backups and restores on a broker. It builds them at their first use, and runs no loop until the backup is on. Thread-safe.
+/// </summary>
 internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObjectStore> connect) : INodePart, IDisposable
 {
     private readonly Lock _lock = new();

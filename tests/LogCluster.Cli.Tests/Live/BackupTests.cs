@@ -2,7 +2,7 @@ using LogCluster.Cli.Tests.Support;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>What can go wrong with a backup in a directory. The page about backups runs the usual way.</summary>
+/// <summary>The faults of a backup in a directory. The page about backups runs the usual way.</summary>
 public sealed class BackupTests : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

@@ -21,6 +21,8 @@ public sealed class ReferencePageTests
         (
             "",
             [
+                "backup.age",
+                "backup.lag.limit",
                 "amqp.connections",
                 "amqp.blocked.connections",
                 "amqp.published",

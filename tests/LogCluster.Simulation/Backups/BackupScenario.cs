@@ -55,7 +55,9 @@ public static class BackupScenario
         );
     }
 
-    /// <summary>Both clusters have the same cluster id and the same address for their backups. No clock jumps: a point has a time.</summary>
+    /// <summary>
+    /// Both clusters have the same cluster id and the same address for their backups. No clock jumps: a point has a time.
+    /// </summary>
     private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupRules rules)
     {
         var workload = MessageScenario.Create(

@@ -6,7 +6,9 @@ using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary><c>logctl restore</c>: shows what would come back from a backup, and with <c>--execute</c> has the cluster restore it.</summary>
+/// <summary>
+/// <c>logctl restore</c>: shows what would come back from a backup, and with <c>--execute</c> has the cluster restore it.
+/// </summary>
 internal static class RestoreCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
