@@ -12,7 +12,8 @@ internal sealed class ShareGroupCalls(CallList calls)
 
     public static void Add(CallList calls)
     {
-        calls.Add("a topic for share groups", 7, Requests.Create(Requests.NewTopic(Topic, 1)));
+        // The fetched bytes are compared, so the records have fixed timestamps. Retention would delete them at its next check.
+        calls.Add("a topic for share groups", 7, Requests.Create(Requests.NewTopic(Topic, 1, 1, ("retention.ms", "-1"))));
         calls.Add("that topic", 12, new MetadataRequest { Topics = [new() { Name = Topic }] });
         calls.Add("records to share", 12, Requests.Produce(Topic, 0, Requests.Batch(6, 1_000)));
         calls.Add(
@@ -46,6 +47,7 @@ internal sealed class ShareGroupCalls(CallList calls)
     {
         Fetch("no session", 5, 1);
         Fetch("four records", _sessionEpoch++, 4);
+        calls.Demand($"Responses[<id of {Topic}>].Partitions[0].AcquiredRecords[0].LastOffset", "3");
         Fetch("a wrong session epoch", 9, 1);
         Acknowledge("accept, release and reject", 0, 2, 1, 2, 3);
         Acknowledge("a released record", 1, 1, 1);

@@ -12,6 +12,9 @@ internal static class TransactionRecordCalls
     private const string Records = "transacted-records";
     private const string Marked = "marked";
 
+    /// <summary>Retention would delete older records at its next check, which each broker makes at another moment.</summary>
+    private static readonly long RecentMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+
     public static void Add(CallList calls)
     {
         calls.Add("the topics of the records below", 7, Requests.Create(Requests.NewTopic(Records, 20), Requests.NewTopic(Marked, 20)));
@@ -83,7 +86,7 @@ internal static class TransactionRecordCalls
                 .With(request =>
                 {
                     request.TransactionalId = null;
-                    request.TopicData[0].PartitionData.Add(Part(8, Requests.Batch(1, 1_700_000_000_000)));
+                    request.TopicData[0].PartitionData.Add(Part(8, Requests.Batch(1, RecentMs)));
                 }));
         calls.Add("a record outside of the transaction", ProduceVersion, peer =>
             Produce(peer, Id, Records, 6)
@@ -92,8 +95,7 @@ internal static class TransactionRecordCalls
                 )
         );
         calls.Add("a record outside of transactions, with a transactional id", ProduceVersion, peer =>
-            Produce(peer, Id, Records, 9)
-                .With(request => request.TopicData[0].PartitionData = [Part(9, Requests.Batch(1, 1_700_000_000_000))])
+            Produce(peer, Id, Records, 9).With(request => request.TopicData[0].PartitionData = [Part(9, Requests.Batch(1, RecentMs))])
         );
         calls.Add("the end for all", 11, EndOf(Records, 6));
         calls.Add("the end for consumers of committed records", 11, EndOf(Records, 6, isCommitted: true));
