@@ -79,6 +79,11 @@ public static class QueueResources
             );
         if (resource.Type != ConfigResource.TopicType)
             return null;
+        if (TopicConfigs.IsTiered(old) && !TopicConfigs.IsTiered(values))
+            return Invalid(
+                $"{resource.Name} belongs to an AMQP queue, which would lose its messages in the bucket without remote.storage.enable. "
+                    + "To keep new ones on disk, set remote.log.copy.disable=true."
+            );
         // The retention of an exchange spares its pending messages.
         var required = RequiredSettings.Where(setting => setting.Key != RetentionKey || !image.IsExchange(resource.Name));
         foreach (var (key, value) in required)

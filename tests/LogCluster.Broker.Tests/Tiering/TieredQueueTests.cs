@@ -143,6 +143,22 @@ public sealed class TieredQueueTests : IDisposable
     }
 
     [Fact]
+    public void A_queue_refuses_to_turn_tiering_off_and_leaves_the_bucket_when_its_copies_stop()
+    {
+        FillQueue();
+        _node.Configure(ConfigResource.TopicType, QueueTopic, ("remote.log.delete.on.disable", "true"));
+        var refused = _node.TryConfigure(ConfigResource.TopicType, QueueTopic, TieringKey, "false");
+        Assert.Equal(ErrorCode.InvalidConfig, refused.ErrorCode);
+        Assert.Contains("would lose its messages in the bucket", refused.ErrorMessage, StringComparison.Ordinal);
+
+        _node.Configure(ConfigResource.TopicType, QueueTopic, ("local.retention.ms", "-2"), ("remote.log.copy.disable", "true"));
+        _node.Wait(10);
+        _node.Broker.RunAmqp(async channel => Assert.Equal(ValuesOf(0, Count), await channel.DrainAsync(Queue)));
+        _node.Wait(20);
+        Assert.Empty(Bucket.Objects);
+    }
+
+    [Fact]
     public void A_get_waits_for_its_download()
     {
         FillQueue();
