@@ -34,6 +34,11 @@ public sealed class LookupTests
         Assert.Equal(First(appended, entry => entry.TimestampMs == max), test.Log.FindMaxTimestamp());
         test.Log.Retention.AdvanceLogStartOffset(51);
         Assert.Equal(51, test.Log.FindByTimestamp(0)!.Value.Offset);
+        for (var start = 51; start < appended.Count; start++)
+        {
+            test.Log.Retention.AdvanceLogStartOffset(start);
+            Assert.Equal(appended.Skip(start).MaxBy(entry => entry.TimestampMs), test.Log.FindMaxTimestamp());
+        }
     }
 
     private static FoundRecord? First(List<FoundRecord> entries, Predicate<FoundRecord> predicate) =>

@@ -188,8 +188,18 @@ public sealed class RemoteLog : IRemoteLog
         return null;
     }
 
-    public async Task<long> FindMaxTimestampAsync(LogView view, CancellationToken cancellation) =>
-        (await ExtentsAsync(view, cancellation)).Select(extent => extent.Segment.MaxTimestampMs).Append(-1).Max();
+    public async Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, Principal? user, CancellationToken cancellation)
+    {
+        var largestMs = -1L;
+        foreach (var extent in (await ExtentsAsync(view, cancellation)).OrderByDescending(extent => extent.Segment.MaxTimestampMs))
+        {
+            if (extent.Segment.MaxTimestampMs < timestampMsMin || extent.Segment.MaxTimestampMs <= largestMs)
+                break;
+            largestMs = Math.Max(largestMs, await _reader.FindMaxTimestampAsync(extent, user, cancellation));
+        }
+
+        return largestMs;
+    }
 
     /// <summary>All extents below the local start offset. A search that passed over a gap would make its consumer skip.</summary>
     private async Task<IEnumerable<Extent>> ExtentsAsync(LogView view, CancellationToken cancellation)

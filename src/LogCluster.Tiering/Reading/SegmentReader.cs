@@ -114,9 +114,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// <summary>The first record of an extent with this timestamp or a larger one. Throws <see cref="IOException"/>.</summary>
     public async Task<FoundRecord?> FindByTimestampAsync(Extent extent, long timestampMs, Principal? user, CancellationToken cancellation)
     {
-        SegmentOutline outline;
-        using (var outlined = await LoadAsync(OutlineOf(extent.Segment), user, cancellation))
-            outline = (SegmentOutline)outlined.Value!;
+        var outline = await LoadOutlineAsync(extent.Segment, user, cancellation);
         var first = Math.Max(outline.PieceForTimestamp(timestampMs), outline.PieceFor(extent.FromOffset));
         for (var index = first; index < outline.PieceCount; index++)
         {
@@ -142,6 +140,34 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         return null;
     }
 
+    /// <summary>
+    /// The largest timestamp of an extent; -1 without any. If that of its segment lies outside, as after DeleteRecords, it reads the whole
+    /// extent. Throws <see cref="IOException"/>.
+    /// </summary>
+    public async Task<long> FindMaxTimestampAsync(Extent extent, Principal? user, CancellationToken cancellation)
+    {
+        var segment = extent.Segment;
+        var isWhole = extent.FromOffset == segment.StartOffset && extent.EndOffset == segment.EndOffset;
+        if (isWhole || await FindByTimestampAsync(extent, segment.MaxTimestampMs, user, cancellation) is not null)
+            return segment.MaxTimestampMs;
+        var outline = await LoadOutlineAsync(segment, user, cancellation);
+        var (largestMs, nextOffset) = (-1L, extent.FromOffset);
+        for (var index = outline.PieceFor(nextOffset); index < outline.PieceCount && nextOffset < extent.EndOffset; index++)
+        {
+            using var pin = await LoadAsync(PieceOf(segment, outline, index), user, cancellation);
+            var piece = (Piece)pin.Value!;
+            pin.IsPassed = true;
+            nextOffset = piece.NextOffset;
+            foreach (var batch in new RecordBatchEnumerator(piece.Bytes.Span))
+            {
+                if (batch.Header.BaseOffset < extent.EndOffset)
+                    largestMs = Math.Max(largestMs, FoundRecord.LargestTimestampIn(batch, extent.FromOffset));
+            }
+        }
+
+        return largestMs;
+    }
+
     /// <summary>The epochs and the producers at the end of a segment. Throws <see cref="IOException"/>.</summary>
     public async Task<ReplicaStart> LoadStartAsync(RemoteSegment segment)
     {
@@ -160,6 +186,12 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
                 throw new InvalidDataException("its leader epochs or its producers are damaged");
             return new LoadedStart(new(segment.EndOffset, epochs.FindAll(entry => entry.StartOffset < segment.EndOffset), producers));
         }
+    }
+
+    private async Task<SegmentOutline> LoadOutlineAsync(RemoteSegment segment, Principal? user, CancellationToken cancellation)
+    {
+        using var pin = await LoadAsync(OutlineOf(segment), user, cancellation);
+        return (SegmentOutline)pin.Value!;
     }
 
     private async Task<IPin> LoadAsync(Download download, Principal? user, CancellationToken cancellation)

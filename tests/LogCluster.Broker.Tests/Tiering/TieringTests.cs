@@ -169,6 +169,28 @@ public sealed class TieringTests
     }
 
     [Fact]
+    public void The_largest_timestamp_is_that_of_a_record_that_is_not_deleted_in_the_bucket_and_on_disk()
+    {
+        int[] times = [99, 10, 90, 20, 80, 11, 12, 13, 14, 70, 15, 16, 60, 17, 50, 18];
+        using var cluster = Create(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreateTieredAsync();
+            foreach (var time in times)
+                await connection.ProduceAsync(Name, Batches.At(Batches.FirstTimestampMs + time, ValueOf(time)));
+            await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 12);
+            for (var start = 0; start < times.Length; start++)
+            {
+                var request = new DeleteRecordsRequest { TimeoutMs = 5_000 };
+                request.Topics.Add(new() { Name = Name, Partitions = [new() { Offset = start }] });
+                await connection.CallAsync(request, version: 2);
+                var expected = Array.IndexOf(times, times[start..].Max());
+                Assert.Equal((ErrorCode.None, expected), await cluster.ListAsync(OffsetQuery.MaxTimestamp));
+            }
+        });
+    }
+
+    [Fact]
     public void Deleted_records_and_deleted_topics_leave_the_bucket()
     {
         using var cluster = Filled(3);

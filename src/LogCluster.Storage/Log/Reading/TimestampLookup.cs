@@ -52,7 +52,8 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
     public static TimestampLookup TryFindMaxTimestamp(LogView view)
     {
         var (best, bestIndex) = (new TimestampOffset(-1, -1), -1);
-        for (var index = Math.Max(0, view.IndexOf(view.LogStartOffset)); index < view.Segments.Length; index++)
+        var (firstIndex, laterMs) = (Math.Max(0, view.IndexOf(view.LogStartOffset)), -1L);
+        for (var index = firstIndex; index < view.Segments.Length; index++)
         {
             if (!view.Segments[index].TryLease())
                 return Outdated;
@@ -60,6 +61,8 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
             view.Segments[index].Release();
             if (largest.TimestampMs > best.TimestampMs)
                 (best, bestIndex) = (largest, index);
+            if (index > firstIndex)
+                laterMs = Math.Max(laterMs, largest.TimestampMs);
         }
 
         // If no record has a timestamp, the first one counts as the latest, as in Kafka.
@@ -70,15 +73,29 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
             return Outdated;
         try
         {
-            return new TimestampLookup(
-                Search(segment, view.SizeOf(bestIndex), best.Offset, best.TimestampMs, view.LogStartOffset),
-                IsViewOutdated: false
-            );
+            var found = Search(segment, view.SizeOf(bestIndex), best.Offset, best.TimestampMs, view.LogStartOffset);
+            if (found is not null || segment.BaseOffset >= view.LogStartOffset)
+                return new TimestampLookup(found, IsViewOutdated: false);
+
+            // That record is below the log start offset, and no index knows the largest timestamp of the rest of its segment.
+            return TryFindByTimestamp(view, LargestFrom(segment, view.SizeOf(bestIndex), view.LogStartOffset, laterMs));
         }
         finally
         {
             segment.Release();
         }
+    }
+
+    private static long LargestFrom(LogSegment segment, int sizeBytes, long offsetMin, long largestMs)
+    {
+        Span<byte> buffer = stackalloc byte[BatchWalker.BufferBytes];
+        var start = LogReader.FindBatch(segment, sizeBytes, offsetMin, buffer);
+        if (start.Error != ErrorCode.None || start.IsBehindSegment)
+            return largestMs;
+        using var reader = new BatchReader(segment.File, start.Position, sizeBytes);
+        while (reader.MoveNext())
+            largestMs = Math.Max(largestMs, FoundRecord.LargestTimestampIn(reader.View, offsetMin));
+        return largestMs;
     }
 
     private static FoundRecord? Search(LogSegment segment, int sizeBytes, long from, long timestampMs, long offsetMin)
@@ -102,6 +119,24 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderEpoch LeaderEpoch)
 {
+    /// <summary>The largest timestamp of a batch from an offset on, in milliseconds; -1 without any.</summary>
+    public static long LargestTimestampIn(scoped in RecordBatchView batch, long offsetMin)
+    {
+        if (batch.Header.LastOffset < offsetMin || batch.Header.RecordCount == 0)
+            return -1;
+        if (batch.Header.BaseOffset >= offsetMin)
+            return batch.Header.MaxTimestampMs;
+        var largestMs = -1L;
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            if (records.Current.Offset >= offsetMin)
+                largestMs = Math.Max(largestMs, records.Current.TimestampMs);
+        }
+
+        return largestMs;
+    }
+
     /// <summary>The first record of a batch, from an offset on, with this timestamp or a larger one; null without any.</summary>
     public static FoundRecord? FirstIn(scoped in RecordBatchView batch, long timestampMs, long offsetMin)
     {

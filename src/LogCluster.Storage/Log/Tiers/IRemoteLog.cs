@@ -22,7 +22,8 @@ public interface IRemoteLog
     Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, Principal? user, CancellationToken cancellation);
 
     /// <summary>The largest timestamp; -1 without any. Throws <see cref="IOException"/>.</summary>
-    Task<long> FindMaxTimestampAsync(LogView view, CancellationToken cancellation);
+    /// <param name="timestampMsMin">It skips the segments that have only smaller ones, which may save a download.</param>
+    Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, Principal? user, CancellationToken cancellation);
 
     /// <summary>An offset below which all records are older than the timestamp. It needs no download, and is exact to a segment.</summary>
     long FindEndOfOlder(LogView view, long timestampMs);

@@ -156,7 +156,7 @@ public sealed class LogTier
     {
         var local = _owner.FindMaxTimestamp();
         var view = _log.View;
-        var remoteMs = view.HasRemotePart ? await Attached.FindMaxTimestampAsync(view, cancellation) : -1;
+        var remoteMs = view.HasRemotePart ? await Attached.FindMaxTimestampAsync(view, local?.TimestampMs ?? -1, user, cancellation) : -1;
         return remoteMs < 0 || remoteMs < local?.TimestampMs ? local : await FindByTimestampAsync(remoteMs, user, cancellation) ?? local;
     }
 
