@@ -75,7 +75,7 @@ internal sealed class BrokerService : IDisposable
         };
         _server = services.Listeners.Open(table, runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
-        var ends = new EndOffsets(replicas.Partitions, _lagRouter);
+        var ends = new EndOffsets(replicas.Partitions, _lagRouter, services.Metadata);
         replicas.Queues.Parts.Services.Topics = services.Topics;
         _sampler = new(replicas.Groups.Coordinator, replicas.Queues.Parts, services.Metadata, replicas.Live, ends, runtime.Time);
         Groups = new GroupReports(replicas.Groups.Coordinator, _sampler, replicas.Groups.Monitor);

@@ -82,6 +82,10 @@ public sealed record VerdictText(string Sentence, string? Next)
                     + $"{since}{(worst.Member is { } member ? $", in member {member.Id} ({member.Client})" : "")}",
                 $"offsets peek {selected}"
             ),
+            Condition.WaitsForBucket => (
+                $"waits for the bucket {since}: the broker cannot read offset {lag.FirstUnreadOffset} of {place} from there",
+                "health"
+            ),
             Condition.Crashing => (
                 $"crashes at offset {lag.FirstUnreadOffset} of {place}, or soon after it: "
                     + $"{(verdict.JoinCount > 0 ? verdict.Culprit : "a client")} keeps joining, without progress {since}",

@@ -13,6 +13,7 @@ public sealed class RemediesTests
     [Theory]
     [InlineData(Condition.Stuck, "Skip orders 2 billing; ShowRecords orders 2 5")]
     [InlineData(Condition.Crashing, "Skip orders 2 billing; ShowRecords orders 2 5")]
+    [InlineData(Condition.WaitsForBucket, "ShowPartitions orders")]
     [InlineData(Condition.Held, "Release billing")]
     [InlineData(Condition.OpenTransaction, "Abort checkout")]
     [InlineData(Condition.Expiring, "Configure orders retention.ms -1; Configure orders retention.bytes -1")]

@@ -111,6 +111,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, LiveConfig config
                 EndOffset = last.EndOffset,
                 Timestamp = last.WallClockMs,
             };
+        if (request.WantsUnreadable)
+            response.UnreadableEndOffset = partition.Log.UnreadableEndOffset;
         if (wanted.FromOffset >= 0)
         {
             (response.Offset, response.Timestamp) = search.Find(partition, wanted.FromOffset);

@@ -1,4 +1,7 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
@@ -10,7 +13,8 @@ namespace LogCluster.Node.Groups;
 /// Looks up offsets in any partitions: on this node where it leads, otherwise with ListOffsets. Partitions without a leader that responds
 /// are missing from the results. Thread-safe.
 /// </summary>
-public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
+/// <param name="metadata">With it, the leaders of tiered topics are also asked for <see cref="ReadableOffsets.UnreadableEnd"/>.</param>
+public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, MetadataCache? metadata = null)
 {
     private const short ListOffsetsVersion = 9;
 
@@ -21,17 +25,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
     {
         var found = await router.CallAsync(
             asked.Distinct(),
-            led =>
-                Task.FromResult(
-                    LedHere(led)
-                        .Select(one =>
-                            (
-                                one.TopicPartition,
-                                new ReadableOffsets(one.Log.LogStartOffset, one.LastStableOffset, one.HighWatermark.Current)
-                            )
-                        )
-                        .ToList()
-                ),
+            led => Task.FromResult(LedHere(led).Select(one => (one.TopicPartition, EndsOf(one))).ToList()),
             AskForEndsAsync
         );
         return found.ToDictionary();
@@ -53,10 +47,20 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
                         )
                         .ToList()
                 ),
-            (leader, led) => AskAsync(leader, led.SelectMany(id => byPartition[id]), OffsetQuery.Earliest)
+            (leader, led) =>
+                AskAsync(leader, led.SelectMany(id => byPartition[id]), OffsetQuery.Earliest, answer => new FirstRecord(
+                    answer.Offset,
+                    answer.Timestamp
+                ))
         );
         return found.Where(one => one.Item2.Offset >= one.Item1.Offset).ToDictionary();
     }
+
+    private static ReadableOffsets EndsOf(Partition led) =>
+        new(led.Log.LogStartOffset, led.LastStableOffset, led.HighWatermark.Current, led.Log.UnreadableEndOffset);
+
+    private bool IsTiered(string topic) =>
+        metadata is not null && TopicConfigs.IsTiered(metadata.Current.ConfigsOf(ConfigResource.Topic(topic)));
 
     private IEnumerable<Partition> LedHere(List<TopicPartition> asked) =>
         asked.Select(id => partitions.Find(id.Topic, id.Partition)).OfType<Partition>().Where(partition => partition.IsLeader);
@@ -65,28 +69,33 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
     {
         var whole = asked.ConvertAll(id => new LogPosition(id, -1));
         var all = await Task.WhenAll(
-            AskAsync(leader, whole, OffsetQuery.Earliest),
-            AskAsync(leader, whole, OffsetQuery.Latest, isolation: 1),
-            AskAsync(leader, whole, OffsetQuery.Latest)
+            AskAsync(leader, whole, OffsetQuery.Earliest, answer => answer),
+            AskAsync(leader, whole, OffsetQuery.Latest, answer => answer, isolation: 1),
+            AskAsync(leader, whole, OffsetQuery.Latest, answer => answer)
         );
         return
         [
             .. from start in all[0]
             join stable in all[1] on start.Asked equals stable.Asked
             join end in all[2] on start.Asked equals end.Asked
-            select (start.Asked.Partition, new ReadableOffsets(start.Found.Offset, stable.Found.Offset, end.Found.Offset)),
+            select (
+                start.Asked.Partition,
+                new ReadableOffsets(start.Found.Offset, stable.Found.Offset, end.Found.Offset, start.Found.UnreadableEndOffset)
+            ),
         ];
     }
 
-    private async Task<List<(LogPosition Asked, FirstRecord Found)>> AskAsync(
+    private async Task<List<(LogPosition Asked, T Found)>> AskAsync<T>(
         NodeId leader,
         IEnumerable<LogPosition> positions,
         long query,
+        Func<ListOffsetsResponse.ListOffsetsPartitionResponse, T> read,
         sbyte isolation = 0
     )
     {
         var asked = positions.ToList();
         var request = new ListOffsetsRequest { ReplicaId = NodeId.None.Value, IsolationLevel = isolation };
+        request.WantsUnreadable = asked.Exists(position => IsTiered(position.Partition.Topic));
         foreach (var topic in asked.GroupBy(position => position.Partition.Topic, StringComparer.Ordinal))
         {
             request.Topics.Add(new() { Name = topic.Key });
@@ -115,12 +124,13 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router)
             .. from same in asked.GroupBy(position => position.Partition)
             from pair in same.Zip(answers[same.Key])
             where pair.Second.ErrorCode == ErrorCode.None
-            select (pair.First, new FirstRecord(pair.Second.Offset, pair.Second.Timestamp)),
+            select (pair.First, read(pair.Second)),
         ];
     }
 }
 
 /// <summary>The log start offset, the last stable offset and the high watermark of a partition.</summary>
-public sealed record ReadableOffsets(long Start, long StableEnd, long End);
+/// <param name="UnreadableEnd">A failing bucket holds back the records below this offset; 0 for none.</param>
+public sealed record ReadableOffsets(long Start, long StableEnd, long End, long UnreadableEnd);
 
 public sealed record LogPosition(TopicPartition Partition, long Offset);

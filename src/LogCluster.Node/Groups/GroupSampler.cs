@@ -170,6 +170,7 @@ public sealed class GroupSampler(
                 )
                 {
                     WaitingCount = state is null ? null : state.Notes?.Waiting ?? 0,
+                    UnreadableEndOffset = log?.UnreadableEnd ?? 0,
                     Retention = retentions.GetValueOrDefault(id.Topic, Retention.Forever),
                 };
             }

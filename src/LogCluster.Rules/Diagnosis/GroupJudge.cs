@@ -152,6 +152,8 @@ public static class GroupJudge
         {
             if (_track.IsBlocked)
                 return HasReader ? Condition.OpenTransaction : Condition.Stopped;
+            if (HasReader && partition.Lag.FirstUnreadOffset < partition.UnreadableEndOffset)
+                return Condition.WaitsForBucket;
             // A client may have another id or address after each restart.
             var restarts = memory.Joins.Where(one => one.AtMs > _track.Marks[^1].AtMs).ToList();
             if (isInLoop || (restarts.Count >= LoopJoinsMin && restarts[^1].AtMs - restarts[0].AtMs >= memory.WindowMs))

@@ -42,6 +42,9 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
 
     public Retention Retention { get; init; } = Retention.Forever;
 
+    /// <summary>A failing bucket holds back the records below this offset; 0 for none. Only a coordinator knows that.</summary>
+    public long UnreadableEndOffset { get; init; }
+
     public TopicPartition Id => Lag.Partition;
 
     public long EndOffset => Lag.EndOffset ?? -1;

@@ -65,6 +65,9 @@ public enum Condition
     NoMembers,
     Stuck,
 
+    /// <summary>The next record is only in tiered storage, which the leader cannot read.</summary>
+    WaitsForBucket,
+
     /// <summary>Again and again, or without an end.</summary>
     Rebalancing,
 

@@ -120,6 +120,9 @@ public sealed class PartitionLog : IDisposable
     /// <summary>The sizes and the problems of its part in the bucket; null unless it is tiered.</summary>
     public RemoteStatus? RemoteStatus => Config.IsTiered ? Tier.Remote?.Status : null;
 
+    /// <summary>The records below this offset are only in the bucket, and reads from there fail; 0 if they do not.</summary>
+    public long UnreadableEndOffset => Config.IsTiered && Tier.Remote is { IsUnreadable: true } ? LocalStartOffset : 0;
+
     public long LogEndOffset => _local.View.LogEndOffset;
 
     /// <summary>Everything below this offset is durable.</summary>

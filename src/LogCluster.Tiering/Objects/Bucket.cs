@@ -14,7 +14,7 @@ namespace LogCluster.Tiering.Objects;
 /// </summary>
 public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConfig config, TimeProvider time) : IDisposable
 {
-    private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(1);
+    internal static readonly TimeSpan StallMax = TimeSpan.FromMinutes(1);
 
     /// <summary>Six times the default limits of the offset index and the time index together.</summary>
     private const int IndexesBytesMax = 128 << 20;

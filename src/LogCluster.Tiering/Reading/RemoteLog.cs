@@ -30,22 +30,22 @@ public sealed class RemoteLog : IRemoteLog
     private volatile CopyTrend _trend = new();
     private long _readFailedMs;
 
+    /// <summary>Outlasts the next try of a failed download, also if that hangs.</summary>
+    private long _unreadableUntilMs = long.MinValue;
+
     public RemoteLog(Partition replica, TieringServices services)
     {
         (Replica, _services) = (replica, services);
         Name = new(replica.TopicPartition.Topic, new(replica.TopicId, replica.TopicPartition.Partition));
         _known = new(services.Time);
-        _reader = new(services.Bucket, services.Cache, (segment, fault) =>
-            Report(
-                BucketOperation.Read,
-                fault is null ? null : $"{services.Bucket.Keys.Of(segment, SegmentKeys.Log)} cannot be read: {fault.Message}"
-            )
-        );
+        _reader = new(services.Bucket, services.Cache, OnDownloaded);
     }
 
     public Partition Replica { get; }
 
     public RemotePartition Name { get; }
+
+    public bool IsUnreadable => _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
 
     public RemoteStatus Status
     {
@@ -64,6 +64,16 @@ public sealed class RemoteLog : IRemoteLog
                 IsCopyBehind = ofCopies is not null,
             };
         }
+    }
+
+    private void OnDownloaded(RemoteSegment segment, Exception? fault)
+    {
+        var untilMs = _services.Time.MonotonicMs() + (2 * (long)Bucket.StallMax.TotalMilliseconds);
+        Volatile.Write(ref _unreadableUntilMs, fault is null ? long.MinValue : untilMs);
+        Report(
+            BucketOperation.Read,
+            fault is null ? null : $"{_services.Bucket.Keys.Of(segment, SegmentKeys.Log)} cannot be read: {fault.Message}"
+        );
     }
 
     /// <summary>Notes how the last operation of a kind has ended, and logs a new problem.</summary>

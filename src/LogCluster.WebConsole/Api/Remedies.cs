@@ -96,7 +96,7 @@ internal static class Remedies
             Condition.TooSlow => [new(RemedyKind.FanOut, topic, Name: group), toEnd, records],
             Condition.NoMembers => [records, toEnd],
             Condition.Skewed => [records, new(RemedyKind.ShowPartitions, topic)],
-            Condition.Unknown => [new(RemedyKind.ShowPartitions, topic)],
+            Condition.Unknown or Condition.WaitsForBucket => [new(RemedyKind.ShowPartitions, topic)],
             _ => [],
         };
     }

@@ -30,6 +30,7 @@ public sealed class GuardedMembersTests
             "RecoveryReport",
             "RemoteStatus",
             "SizeBytes",
+            "UnreadableEndOffset",
         ],
         ["LeaderAppends"] = [],
         ["FollowerAppends"] = [],

@@ -158,6 +158,33 @@ public sealed class TieredQueueTests : IDisposable
         Assert.Empty(Bucket.Objects);
     }
 
+    [Theory]
+    [InlineData(BucketFault.Refuses)]
+    [InlineData(BucketFault.Hangs)]
+    public void A_queue_waits_for_a_bucket_that_is_away_and_is_only_stuck_by_its_consumer(BucketFault fault)
+    {
+        FillQueue();
+        _node.Restart(isClean: true, whileDown: () => Bucket.Faults = (_, _) => fault);
+        _node.Broker.RunAmqp(async channel =>
+        {
+            await channel.ConsumeAsync(Queue, prefetch: 1);
+            Assert.Null(await channel.NextAsync(TimeSpan.FromSeconds(5)));
+            await AssertStaysAsync("WaitsForBucket");
+            Bucket.Faults = (_, _) => BucketFault.None;
+            await AssertStaysAsync("Stuck");
+        });
+
+        async Task AssertStaysAsync(string verdict)
+        {
+            await _node.Broker.Delay(TimeSpan.FromSeconds(150));
+            for (var i = 0; i < 8; i++)
+            {
+                await _node.Broker.Delay(TimeSpan.FromSeconds(15));
+                Assert.Equal(verdict, $"{Assert.Single(_node.Broker.Node.Replicas!.Groups.Monitor.Verdicts).Condition}");
+            }
+        }
+    }
+
     [Fact]
     public void A_get_waits_for_its_download()
     {

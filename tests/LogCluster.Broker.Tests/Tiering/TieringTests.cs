@@ -191,6 +191,27 @@ public sealed class TieringTests
     }
 
     [Fact]
+    public void A_leader_tells_only_those_who_ask_which_records_a_failing_bucket_holds_back()
+    {
+        using var cluster = Filled(1);
+        cluster.Run(1, async connection =>
+        {
+            Assert.Equal(0, await AskAsync(wantsUnreadable: true));
+            cluster.Bucket.Faults = (_, _) => BucketFault.Refuses;
+            await connection.FetchAsync(0);
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal((36, 0), (await AskAsync(wantsUnreadable: true), await AskAsync(wantsUnreadable: false)));
+
+            async Task<long> AskAsync(bool wantsUnreadable)
+            {
+                var request = new ListOffsetsRequest { ReplicaId = -1, WantsUnreadable = wantsUnreadable };
+                request.Topics.Add(new() { Name = Name, Partitions = [new() { Timestamp = OffsetQuery.Earliest }] });
+                return (await connection.CallAsync(request, version: 9)).Topics[0].Partitions[0].UnreadableEndOffset;
+            }
+        });
+    }
+
+    [Fact]
     public void Deleted_records_and_deleted_topics_leave_the_bucket()
     {
         using var cluster = Filled(3);

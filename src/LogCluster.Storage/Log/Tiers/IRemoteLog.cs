@@ -12,6 +12,9 @@ public interface IRemoteLog
     /// <summary>How much is in the bucket, and what keeps more from getting there.</summary>
     RemoteStatus Status { get; }
 
+    /// <summary>The last read from the bucket has failed, and not long ago.</summary>
+    bool IsUnreadable { get; }
+
     /// <summary>
     /// Reads as <see cref="PartitionLog.Read"/> does, and never waits: what is not in memory is pending. A result without batches whose
     /// next offset is beyond the wanted one says that there are no records in between.
