@@ -88,6 +88,18 @@ public sealed class DevTests : IDisposable
         Assert.Equal(0, await dev.EndAsync());
     }
 
+    [Fact]
+    public async Task The_variable_of_RabbitMQ_chooses_the_port_for_AMQP()
+    {
+        var port = Ports.Free(1, 200);
+        using var dev = new RunningNodes(_directory, $"export RABBITMQ_NODE_PORT={port + 1}; logcluster dev --port {port}");
+        await dev.ExpectAsync($"amqp://guest:guest@localhost:{port + 1}");
+        using (var client = new TcpClient())
+            await client.ConnectAsync(IPAddress.Loopback, port + 1);
+        dev.PressControlC();
+        Assert.Equal(0, await dev.EndAsync());
+    }
+
     private static bool HasIPv6Loopback =>
         NetworkInterface
             .GetAllNetworkInterfaces()

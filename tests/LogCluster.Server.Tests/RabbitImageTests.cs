@@ -69,6 +69,13 @@ public sealed class RabbitImageTests : IDisposable
     }
 
     [Fact]
+    public void The_variable_for_the_port_counts_unless_a_listener_is_given()
+    {
+        Assert.Equal(["PLAINTEXT://:5680"], Load(out _, Image, "RABBITMQ_NODE_PORT=5680")!.AmqpListeners);
+        Assert.Equal(["PLAINTEXT://:5672"], Load(out _, Image, Amqp, "RABBITMQ_NODE_PORT=5680")!.AmqpListeners);
+    }
+
+    [Fact]
     public void The_data_of_RabbitMQ_stops_the_start()
     {
         Directory.CreateDirectory($"{_directory}/mnesia/rabbit@host");

@@ -154,7 +154,9 @@ internal sealed partial class RabbitImage
 
     public void LogUnserved(NodeConfig config, ILoggerFactory logging)
     {
-        string[] ofImage = ["mnesia_base", "node_port", "node_ip_address", "management.tcp.port", "management.tcp.ip"];
+        List<string> ofImage = ["mnesia_base", "node_port", "node_ip_address", "management.tcp.port", "management.tcp.ip"];
+        if (config.AmqpListeners.Any(listener => listener.EndsWith($":{ValueOf("node_port")}", StringComparison.Ordinal)))
+            ofImage.Remove("node_port");
         var names = _unserved
             .Concat(IsImage ? [] : ofImage.Select(_served.GetValueOrDefault).OfType<RabbitSetting>())
             .Select(setting => setting.Origin);

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net.Sockets;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
@@ -10,6 +11,8 @@ internal static class DevAmqp
 {
     public static DevLayout AddTo(DevLayout layout, NodeConfig config, TextWriter warnings)
     {
+        if (ushort.TryParse(Environment.GetEnvironmentVariable("RABBITMQ_NODE_PORT"), CultureInfo.InvariantCulture, out var port))
+            layout = layout with { GivenAmqpPort = port };
         if (config.IsGiven(DevLayout.AmqpKey))
             layout = layout with { AmqpListener = config.Text(DevLayout.AmqpKey) };
         else if (config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal)))

@@ -54,6 +54,9 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     /// <summary><c>amqp.listeners</c> as the user gave it. It moves like <see cref="HttpListener"/>.</summary>
     public string? AmqpListener { get; init; }
 
+    /// <summary>The port of the first node's usual AMQP listener; null if it follows <see cref="Port"/>.</summary>
+    public int? GivenAmqpPort { get; init; }
+
     /// <summary>The nodes that have the usual AMQP listener.</summary>
     public IReadOnlyList<int> AmqpIds { get; init; } = [];
 
@@ -85,7 +88,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
 
-    public int AmqpPortOf(int id) => Port + AmqpPortOffset + id - 1;
+    public int AmqpPortOf(int id) => (GivenAmqpPort ?? Port + AmqpPortOffset) + id - 1;
 
     public int ManagementPortOf(int id) => Port + ManagementPortOffset + id - 1;
 
