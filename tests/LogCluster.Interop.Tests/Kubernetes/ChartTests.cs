@@ -212,6 +212,15 @@ public sealed class ChartTests
             StringComparison.Ordinal
         );
 
+    /// <summary>Kubernetes adds both, so without them Argo CD always sees a difference.</summary>
+    [HelmFact]
+    public async Task The_template_of_a_claim_has_its_version_and_its_kind() =>
+        Assert.Contains(
+            "  volumeClaimTemplates:\n    - apiVersion: v1\n      kind: PersistentVolumeClaim\n",
+            await Helm.TemplateAsync("--show-only", "templates/nodes.yaml"),
+            StringComparison.Ordinal
+        );
+
     /// <summary>Scaling must not restart the nodes that are there.</summary>
     [HelmFact]
     public async Task More_nodes_change_nothing_of_the_others()
