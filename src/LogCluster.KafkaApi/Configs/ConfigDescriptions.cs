@@ -50,10 +50,16 @@ internal static class ConfigDescriptions
                     DynamicBrokerConfigs.IsReadOnly(definition)
                 )
             );
+        // Tools need these to see whether a listener requires certificates.
+        var ofListeners =
+            from value in node.OfListeners.Values
+            let definition = ForeignKeys.FindSecurityKey(value.Key)
+            where definition is { Name: "ssl.client.auth" } && entries.IsWanted(value.Key) && !own.ContainsKey(value.Key)
+            select entries.Entry(definition with { Name = value.Key }, value.Value, [value], isReadOnly: true);
         var unknown = own
             .Keys.Where(key => entries.IsWanted(key) && ConfigTable.Find(ConfigScope.Broker, key) is null)
             .Select(key => entries.Entry(Unknown(key), null, node.Chain([key]), isReadOnly: true));
-        return [.. known, .. unknown];
+        return [.. known, .. ofListeners, .. unknown];
     }
 
     /// <summary>The dynamic values that all brokers share.</summary>

@@ -54,7 +54,7 @@ public sealed class ChecklistTests
 
         await logctl.LinesAsync("topics create TOPIC --replicas 1 --config min.insync.replicas=1");
         var failed = await Wait.ForAsync(
-            () => logctl.RunAsync($"{Check},health,racks,auto-create,mutual-tls -o jsonl"),
+            () => logctl.RunAsync($"{Check},health,racks,auto-create -o jsonl"),
             result => result.ExitCode == 1
         );
         var remedies = failed.Objects.Select(row => row.GetProperty("remedy").GetString()).OfType<string>().ToList();
