@@ -53,7 +53,7 @@ public static partial class Units
         return parts.Count == 0 ? "0 ms" : string.Join(' ', parts);
     }
 
-    /// <summary>Reads <c>500ms</c>, <c>2h30m</c>, <c>7d</c>, <c>7 days</c>, or ISO 8601's <c>P1DT2H</c>. Null for anything else.</summary>
+    /// <summary>Reads <c>500ms</c>, <c>2h30m</c>, <c>1w</c>, <c>7 days</c>, or ISO 8601's <c>P1DT2H</c>. Null for anything else.</summary>
     public static TimeSpan? ParseDuration(string text)
     {
         var match = (text.StartsWith('P') ? IsoDuration() : TypedDuration()).Match(text);
@@ -73,11 +73,17 @@ public static partial class Units
             ? ExactDuration(count * unitMs)
             : value;
 
-    /// <summary>Turns a typed duration into a whole number in the unit of its key. Other values stay, for the cluster to judge.</summary>
-    public static string ParseSetting(string key, string value) =>
-        UnitMsOf(key) * TimeSpan.TicksPerMillisecond is { } unit && ParseDuration(value.Trim()) is { Ticks: var ticks } && ticks % unit == 0
-            ? (ticks / unit).ToString(CultureInfo.InvariantCulture)
-            : value;
+    /// <summary>Turns a typed duration or size into a whole number in its key's unit. Others stay, for the cluster to judge.</summary>
+    public static string ParseSetting(string key, string value)
+    {
+        var (text, unit) = (value.Trim(), UnitMsOf(key) * TimeSpan.TicksPerMillisecond);
+        long? number = null;
+        if (unit is not null && ParseDuration(text) is { Ticks: var ticks } && ticks % unit == 0)
+            number = ticks / unit;
+        else if (text is [.., 'B' or 'b'] && key.Split('.').Contains("bytes", StringComparer.Ordinal))
+            number = ParseSize(text);
+        return number?.ToString(CultureInfo.InvariantCulture) ?? value;
+    }
 
     /// <summary>Prints a size in powers of 1000, as disks are sold.</summary>
     public static string Size(long bytes)
@@ -93,14 +99,16 @@ public static partial class Units
         return $"{Short(value)} {ByteUnits[unit]}";
     }
 
-    /// <summary>Reads a size such as <c>50MB</c> or <c>1.5 GB</c>; a number alone means bytes. Null for anything else.</summary>
+    /// <summary>Reads a size such as <c>50MB</c> or <c>1.5 GiB</c>; a number alone means bytes. Null for anything else.</summary>
     public static long? ParseSize(string text)
     {
-        var unit = Array.FindLastIndex(ByteUnits, unit => text.EndsWith(unit, StringComparison.OrdinalIgnoreCase));
-        var number = unit < 0 ? text : text[..^ByteUnits[unit].Length];
-        return double.TryParse(number.TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value)
-            ? (long)(value * Math.Pow(1000, Math.Max(unit, 0)))
-            : null;
+        var isBinary = text.EndsWith("iB", StringComparison.OrdinalIgnoreCase);
+        var plain = isBinary ? $"{text[..^2]}B" : text;
+        var unit = Array.FindLastIndex(ByteUnits, unit => plain.EndsWith(unit, StringComparison.OrdinalIgnoreCase));
+        var number = unit < 0 ? plain : plain[..^ByteUnits[unit].Length];
+        var unitBytes = (long)Math.Pow(isBinary ? 1024 : 1000, Math.Max(unit, 0));
+        var isNumber = decimal.TryParse(number.TrimEnd(), NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out var value);
+        return isNumber && value <= long.MaxValue / unitBytes && (unit > 0 || !isBinary) ? (long)(value * unitBytes) : null;
     }
 
     /// <summary>Prints a number with one decimal below ten, and none above.</summary>
@@ -111,7 +119,9 @@ public static partial class Units
         key.Split('.')[^1] is ("ms" or "seconds" or "minutes" or "hours") and var unit ? MsOf(unit) : null;
 
     private static long MsOf(string unit) =>
-        unit == "ms" ? 1 : Array.Find(TimeUnits, known => known.Name[0] == char.ToLowerInvariant(unit[0])).Ms;
+        unit == "ms" ? 1
+        : unit[0] == 'w' ? 7 * MsOf("day")
+        : Array.Find(TimeUnits, known => known.Name[0] == char.ToLowerInvariant(unit[0])).Ms;
 
     [GeneratedRegex(
         @"^P(?=.)((?<number>[0-9]{1,12})(?<unit>D))?(T(?=.)((?<number>[0-9]{1,12})(?<unit>H))?((?<number>[0-9]{1,12})(?<unit>M))?"
@@ -121,7 +131,7 @@ public static partial class Units
     private static partial Regex IsoDuration();
 
     [GeneratedRegex(
-        @"^((?<number>[0-9]{1,12}(\.[0-9]{1,6})?) ?(?<unit>ms|s|seconds?|m|min|minutes?|h|hours?|d|days?) ?)+$",
+        @"^((?<number>[0-9]{1,12}(\.[0-9]{1,6})?) ?(?<unit>ms|s|seconds?|m|min|minutes?|h|hours?|d|days?|w|weeks?) ?)+$",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex TypedDuration();

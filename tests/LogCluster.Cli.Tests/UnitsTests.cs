@@ -26,6 +26,16 @@ public sealed class UnitsTests
     [InlineData("retention.ms", "", "")]
     [InlineData("log.retention.hours", "30m", "30m")]
     [InlineData("retention.bytes", "7m", "7m")]
-    public void Only_a_duration_that_fits_its_key_becomes_a_number(string key, string typed, string sent) =>
+    [InlineData("retention.ms", "1w", "604800000")]
+    [InlineData("log.retention.hours", "2 weeks 1d", "360")]
+    [InlineData("retention.bytes", "1GB", "1000000000")]
+    [InlineData("retention.bytes", "4.1 gb", "4100000000")]
+    [InlineData("segment.bytes", "1MiB", "1048576")]
+    [InlineData("remote.log.manager.copy.max.bytes.per.second", "50MB", "50000000")]
+    [InlineData("retention.bytes", "1.5", "1.5")]
+    [InlineData("retention.bytes", "1iB", "1iB")]
+    [InlineData("retention.bytes", "99999PB", "99999PB")]
+    [InlineData("retention.ms", "1GB", "1GB")]
+    public void Only_a_duration_or_a_size_that_fits_its_key_becomes_a_number(string key, string typed, string sent) =>
         Assert.Equal(sent, Units.ParseSetting(key, typed));
 }
