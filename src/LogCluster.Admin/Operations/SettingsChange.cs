@@ -23,6 +23,23 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
 
     public Task ApplyAsync(SettingsPlan plan, bool validateOnly = false) => admin.Configs.ApplyAsync(resource, plan.Changes, validateOnly);
 
+    /// <summary>The present values of the keys to change; null for a key without one. It omits keys that may hold secrets.</summary>
+    public async Task<Dictionary<string, string?>> ReadShownAsync(IReadOnlyList<ConfigChange> changes)
+    {
+        string[] keys = [.. changes.Select(change => change.Name)];
+        var present = await admin.Configs.DescribeAsync(resource, withDocumentation: false, keys);
+        var known = present;
+        // The defaults of all brokers list only the keys that are set, so one broker must say which others are secret.
+        if (resource is { IsBroker: true, Name: "" })
+        {
+            var broker = (await admin.Cluster.DescribeAsync([])).Brokers.Values.First().Id;
+            known = await admin.Configs.DescribeAsync(ResourceName.Broker(broker), withDocumentation: false, keys);
+        }
+
+        return keys.Where(key => !resource.IsBroker || known.Exists(config => config.Name == key && !config.IsSensitive))
+            .ToDictionary(key => key, key => present.Find(config => config.Name == key)?.Value, StringComparer.Ordinal);
+    }
+
     private bool CanDelete(ConfigChange change) =>
         resource.IsTopic
         && change.Name switch

@@ -17,6 +17,22 @@ public sealed class ReadableOutputTests(LiveBroker live) : IClassFixture<LiveBro
         Assert.Matches("^segment.ms +1 h 30 min ", table[2]);
     }
 
+    [Theory]
+    [InlineData("topic/T --set segment.ms=2w", "segment.ms of topic/T from 7 days to 14 days")]
+    [InlineData("topic/T --set retention.bytes=1GB", "retention.bytes of topic/T from -1 to 1000000000")]
+    [InlineData("topic/T --unset segment.ms", "segment.ms of topic/T from 7 days to the default")]
+    [InlineData("topic/T --append cleanup.policy=compact", "cleanup.policy of topic/T from delete by adding compact")]
+    [InlineData("group/T --set share.auto.offset.reset=earliest", "share.auto.offset.reset of group/T from latest to earliest")]
+    [InlineData("broker --set log.roll.ms=1d", "log.roll.ms of broker to 1 day")]
+    [InlineData("broker --set plugin.token=secret", "plugin.token of broker")]
+    public async Task A_preview_shows_the_values_of_a_setting_unless_they_may_be_secret(string change, string expected)
+    {
+        var topic = await live.NewTopicAsync();
+        var result = await live.Logctl.RunAsync($"config alter {change.Replace("T", topic, StringComparison.Ordinal)} --dry-run");
+        var preview = result.Succeeded().Errors.Replace(topic, "T", StringComparison.Ordinal);
+        Assert.Contains($"Would change {expected}.", preview, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Times_have_milliseconds_in_UTC_or_in_the_local_zone()
     {

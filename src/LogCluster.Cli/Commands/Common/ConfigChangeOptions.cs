@@ -37,14 +37,37 @@ internal sealed class ConfigChangeOptions
         return changes;
     }
 
-    /// <summary>Makes the changes. With <c>--dry-run</c> it only has them checked, and shows their warnings.</summary>
+    /// <summary>Makes the changes. With <c>--dry-run</c> it only has them checked, and shows their values and warnings.</summary>
     public static async Task ApplyAsync(CommandContext context, ResourceName resource, IReadOnlyList<ConfigChange> changes)
     {
         var change = new SettingsChange(context.Admin, resource);
         var plan = context.IsDryRun ? await change.PlanAsync(changes) : new(changes);
         await change.ApplyAsync(plan, context.IsDryRun);
-        context.OnlyPreviews($"change {string.Join(", ", changes.Select(one => one.Name))} of {resource}");
+        if (context.IsDryRun)
+        {
+            var present = await change.ReadShownAsync(changes);
+            foreach (var one in changes)
+            {
+                var values = present.TryGetValue(one.Name, out var now) ? ValuesOf(one, now) : "";
+                context.OnlyPreviews($"change {one.Name} of {resource}{values}");
+            }
+        }
+
         context.Warn(plan.Warnings);
+    }
+
+    private static string ValuesOf(ConfigChange change, string? now)
+    {
+        var from = now is null ? "" : $" from {Show(now)}";
+        return change.Operation switch
+        {
+            ConfigChange.DeleteOperation => $"{from} to the default",
+            ConfigChange.AppendOperation => $"{from} by adding {change.Value}",
+            ConfigChange.SubtractOperation => $"{from} by removing {change.Value}",
+            _ => $"{from} to {Show(change.Value)}",
+        };
+
+        string? Show(string? value) => value is "" ? "an empty value" : Units.ShowSetting(change.Name, value);
     }
 }
 
