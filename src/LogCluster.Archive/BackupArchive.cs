@@ -43,6 +43,20 @@ public sealed class BackupArchive(BackupPlace place, string id)
         return null;
     }
 
+    /// <summary>Whether the store still has this point.</summary>
+    public async Task<bool> HasAsync(PointName name)
+    {
+        try
+        {
+            await place.ReadAsync(PointsFolder + name, 0, new byte[1]);
+            return true;
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
+    }
+
     public Task WriteAsync(PointName name, BackupPoint point) => WriteMessageAsync(PointsFolder + name, point);
 
     public Task WritePackAsync(Uuid topicId, string name, ReadOnlyMemory<byte> batches) => place.PutAsync(KeyOf(topicId, name), batches);

@@ -66,8 +66,8 @@ public static class FindingText
             Finding.BackupHeldUp f => $"the backup is {(f.IsLate ? "late" : "held up")}, because {f.Problem ?? "it has much to copy"}. "
                 + "See: logctl backup status",
             Finding.BackupWithoutKey => "the backup has no key, so it lacks the passwords. Add one: logctl backup start --key-file FILE",
-            Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete. "
-                + "Repeat its command to go on, or give it up: logctl restore cancel",
+            Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, "
+                + "and the backup deletes no old points. Repeat its command to go on, or give it up: logctl restore cancel",
             Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
                 + "logctl restore release",
             Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",

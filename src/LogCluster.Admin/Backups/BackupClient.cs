@@ -1,7 +1,5 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 
 namespace LogCluster.Admin.Backups;
 

@@ -88,11 +88,18 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
             .OfType<string>()
             .ToHashSet(StringComparer.Ordinal);
         var begun = sources.Select(source => source[..(source.LastIndexOf('/') + 1)]).ToHashSet(StringComparer.Ordinal);
-        foreach (var name in _names.Where(name => request.AtMs < 0 && begun.Contains($"{archive.Id}/{name.TimeMs}/")))
+        foreach (
+            var name in _names.Where(name =>
+                (request.AtMs < 0 || name.TimeMs <= request.AtMs) && begun.Contains($"{archive.Id}/{name.TimeMs}/")
+            )
+        )
         {
             var chosen = await ReadAsync(archive, name.TimeMs);
             if (chosen.Topics.Exists(topic => sources.Contains(SourceOf(archive, chosen.Point, topic))))
+            {
+                notes.Add("This goes on with an unfinished restore. For another point, first end that: logctl restore cancel");
                 return chosen;
+            }
         }
 
         return null;

@@ -118,6 +118,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             settings.RemoveAll(one => TieringPrefixes.Any(prefix => one.Name.StartsWith(prefix, StringComparison.Ordinal)));
         }
 
+        if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
+            plan.Report.Notes.Add($"{name} gets no targets, or it would deliver beside {topic.Name}. Its messages wait for a binding.");
         foreach (var setting in settings)
             (setting.ResourceName, setting.Value) = (name, setting.Name == QueueResources.IdKey ? $"{queueId}" : setting.Value);
         plan.Topics.Add(new(topic, name, PointChoice.SourceOf(plan.Archive, plan.Point, topic), settings, item));

@@ -35,6 +35,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await PrepareClusterAsync();
         await ForEachAsync(Topics, topic => topic.Item, CreateAsync);
         FailQueuesWithoutTopics();
+        await retries.RunAsync(SuspendExpiryAsync);
         await WriteMetadataAsync();
         await WritePositionsAsync();
         await WriteSharesAsync();
@@ -58,6 +59,13 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             await retries.RunAsync(() =>
                 node.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, StepKind.SkipProducerIds, unused))
             );
+    }
+
+    /// <summary>A queue over a surviving topic waits for its release like any other.</summary>
+    private async Task SuspendExpiryAsync()
+    {
+        foreach (var queue in Queues.Where(queue => queue.Topic is null && node.Image.RestoreSourceOf(queue.Target.Topic) is null))
+            await node.ConfigureAsync([ConfigResource.Topic(queue.Target.Topic)], (MetadataImage.RestoreSourceKey, plan.Archive.Id));
     }
 
     private async Task CreateAsync(PlannedTopic topic)

@@ -77,7 +77,7 @@ internal sealed class BackupDirector(BackupContext node, StepSender steps)
     {
         try
         {
-            var term = Term is { HasEnded: false } known ? known : _term = await BackupTerm.BeginAsync(node, _term);
+            var term = Term is { } known && await known.CanGoOnAsync() ? known : _term = await BackupTerm.BeginAsync(node, _term);
             var point = await WritePointAsync(term);
             _problem = "";
             await ReleaseAsync(point);

@@ -14,6 +14,7 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
 
     private volatile BackupPoint _newest = newest;
     private long _roundCount;
+    private PointName? _written;
 
     public string Address => address;
 
@@ -43,8 +44,12 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
         return new(address, archive, Math.Max(node.Image.NextOffset * TermsPerOffset, lastNumber + 1), newest?.Point ?? new())
         {
             OldestMs = names.FirstOrDefault()?.TimeMs ?? -1,
+            _written = newest?.Name,
         };
     }
+
+    /// <summary>False also if the store has lost the newest point, as with a replaced volume: it then lacks the records too.</summary>
+    public async Task<bool> CanGoOnAsync() => !HasEnded && (_written is null || await archive.HasAsync(_written));
 
     public RoundId NextRound() => new(number, ++_roundCount);
 
@@ -55,7 +60,7 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
             point.CompleteMs = point.TimeMs;
         point.Deleted = [.. _newest.Deleted.Concat(DeletedBefore(point)).Where(item => item.TimeMs >= Math.Max(OldestMs, 0))];
         HasEnded = true;
-        await archive.WriteAsync(new(round, point.TimeMs), point);
+        await archive.WriteAsync(_written = new(round, point.TimeMs), point);
         HasEnded = false;
         _newest = point;
         OldestMs = OldestMs < 0 ? point.TimeMs : OldestMs;

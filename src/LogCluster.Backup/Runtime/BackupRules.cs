@@ -13,7 +13,4 @@ public sealed record BackupRules
 
     /// <summary>A restored transaction has no coordinator, so it would hold back read_committed for good.</summary>
     public bool AbortsOpenTransactions { get; init; } = true;
-
-    /// <summary>The last state of an exchange names the old ids of its targets, and may be ahead of their marks.</summary>
-    public bool RewindsExchanges { get; init; } = true;
 }

@@ -43,7 +43,8 @@ internal sealed class SavedMetadata(BackupContext node)
         record switch
         {
             ConfigRecord { ResourceType: ConfigResource.TopicType or ConfigResource.GroupType } own => !BackupKeys.OfRestore.Contains(
-                own.Name
+                own.Name,
+                StringComparer.Ordinal
             ),
             ConfigRecord { ResourceType: ConfigResource.BrokerType, ResourceName: "", Name: var key } => ConfigTable.Find(
                 ConfigScope.Broker,

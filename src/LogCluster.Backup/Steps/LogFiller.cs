@@ -63,7 +63,7 @@ internal sealed class LogFiller
             throw new IOException($"the new leader of {_led.TopicPartition} lacks records");
         if (_node.Rules.AbortsOpenTransactions)
             AbortTransactions();
-        if (_node.Rules.RewindsExchanges && _node.Image.IsExchange(_led.TopicPartition.Topic))
+        if (_node.Image.IsExchange(_led.TopicPartition.Topic))
             RestoredExchange.Rewind(_led, _epoch, _saved.StateOffset, _node.Exchanges);
         await WaitForReplicasAsync(EndOffset);
         _led.Log.Flush();

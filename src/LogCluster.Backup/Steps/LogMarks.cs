@@ -21,18 +21,28 @@ internal sealed class LogMarks(BackupContext node)
             || log.LeaderEpochs.EpochAt(saved.EndOffset - 1).Value == saved.LastEpoch
         );
 
+    /// <summary>
+    /// Whether the log may have lost a tombstone or a marker from this offset on since the mark, whose records the backup has already.
+    /// Each compaction raises the compacted offset, and each replica compacts by itself.
+    /// </summary>
+    public static bool IsCompactedSince(SavedPartition saved, Partition replica, long offset) =>
+        replica.Log.CompactedOffset is { } compacted
+        && compacted > offset
+        && (compacted, replica.Leadership.Epoch.Value) != (saved.CompactedOffset, saved.LeaderEpoch);
+
     /// <summary>The first mark of a round. It also decides from where each log is copied, and keeps those records.</summary>
     public Task MarkStatesAsync(BackupPoint excerpt) => ForEachAsync(excerpt, async (led, saved) =>
         {
             // The state of an exchange needs no record below an earlier log start offset.
             var startOffset = led.Log.LogStartOffset;
             var highWatermark = await FindHighWatermarkAsync(led);
-            if (MustCopyAgain(saved, led.Log))
+            var compactedOffset = led.Log.CompactedOffset ?? 0;
+            if (IsCompactedSince(saved, led, saved.CopiedOffset) || MustCopyAgain(saved, led.Log))
                 (saved.Generation, saved.StartOffset, saved.CopiedOffset, saved.AddedBytes) = (saved.Generation + 1, 0, 0, 0);
             if (startOffset > saved.StartOffset)
                 (saved.StartOffset, saved.AddedBytes) = (startOffset, 0);
             saved.CopiedOffset = Math.Max(saved.CopiedOffset, saved.StartOffset);
-            saved.StateOffset = highWatermark;
+            (saved.StateOffset, saved.CompactedOffset, saved.LeaderEpoch) = (highWatermark, compactedOffset, led.Leadership.Epoch.Value);
             SetEnd(saved, led.Log, highWatermark);
             led.BackedUpOffset = Math.Min(led.BackedUpOffset, saved.CopiedOffset);
         });
@@ -87,11 +97,10 @@ internal sealed class LogMarks(BackupContext node)
     private static long SizeOf(PartitionLog log) =>
         log.RemoteStatus is { } tier ? Math.Max(log.SizeBytes, tier.RemoteBytes + tier.UncopiedBytes) : log.SizeBytes;
 
-    /// <summary>Compaction beyond the last mark may have removed a tombstone whose key the backup has.</summary>
+    /// <summary>The log is another than the copied one, or the copy is mostly garbage.</summary>
     private static bool MustCopyAgain(SavedPartition saved, PartitionLog log) =>
         !HasEndOf(saved, log)
         || HasOtherLastBatch(saved, log)
-        || (log.Config.Compacts && log.CompactedOffset > saved.EndOffset)
         || (
             saved.CopiedOffset == saved.EndOffset
             && !log.View.HasRemotePart

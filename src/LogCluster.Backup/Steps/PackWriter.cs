@@ -52,7 +52,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
             FromOffset = saved.CopiedOffset,
             Position = _length,
         };
-        CheckUnchanged(replica, saved);
+        CheckUnchanged(replica, saved, extent.FromOffset);
         while (saved.CopiedOffset < saved.EndOffset && _length < _buffer.Length)
         {
             using var slice = await ReadAsync(replica, saved);
@@ -64,7 +64,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
                 break;
         }
 
-        CheckUnchanged(replica, saved);
+        CheckUnchanged(replica, saved, extent.FromOffset);
         (extent.EndOffset, extent.LengthBytes) = (saved.CopiedOffset, _length - extent.Position);
         extent.Checksum = (int)Crc32C.Compute(_buffer.Span[extent.Position.._length]);
         saved.AddedBytes += extent.LengthBytes;
@@ -74,11 +74,11 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     /// <summary>
     /// Any replica will do that has the marked records. Compaction passes the mark only on a disk that is short of space.
     /// </summary>
-    private static void CheckUnchanged(Partition replica, SavedPartition saved)
+    private static void CheckUnchanged(Partition replica, SavedPartition saved, long fromOffset)
     {
         if (!LogMarks.HasEndOf(saved, replica.Log))
             throw new IOException($"{replica.TopicPartition} was truncated during its copy");
-        if (replica.Log.Config.Compacts && replica.Log.CompactedOffset > saved.EndOffset)
+        if (LogMarks.IsCompactedSince(saved, replica, fromOffset))
             throw new IOException($"{replica.TopicPartition} was compacted during its copy");
     }
 

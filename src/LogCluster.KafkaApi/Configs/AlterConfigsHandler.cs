@@ -202,7 +202,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         access.Check(AclOperation.AlterConfigs, change.Resource.Protected)
         ?? access.CheckAddedWork(change.Resource, [.. change.Added])
         // The place of the backup gets all records of the cluster.
-        ?? (change.Added.Any(setting => BackupKeys.IsOfBackup(setting.Key)) ? access.Check(AclOperation.Alter, Resource.Cluster) : null);
+        ?? (change.Keys.Exists(BackupKeys.IsOfBackup) ? access.Check(AclOperation.Alter, Resource.Cluster) : null);
 
     protected override async ValueTask<TResponse?> HandleAsync(TRequest request, RequestContext context)
     {

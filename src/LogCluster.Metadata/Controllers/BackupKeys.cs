@@ -20,7 +20,9 @@ public static class BackupKeys
     /// <summary>AlterConfigs removes all keys that it does not name. That must neither end a backup nor expire restored records.</summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
     {
-        foreach (var (key, value) in old.Where(setting => IsOfBackup(setting.Key) || OfRestore.Contains(setting.Key)))
+        foreach (
+            var (key, value) in old.Where(setting => IsOfBackup(setting.Key) || OfRestore.Contains(setting.Key, StringComparer.Ordinal))
+        )
             values.TryAdd(key, value);
     }
 

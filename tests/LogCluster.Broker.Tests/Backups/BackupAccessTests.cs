@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
@@ -20,7 +21,11 @@ public sealed class BackupAccessTests
         {
             await connection.CreateTopicAsync("secret");
             await cluster.BackUpAsync();
-            await connection.AddAclsAsync(Allow(AclOperation.Describe, Resource.Cluster), Deny(AclOperation.All, Resource.Topic("secret")));
+            await connection.AddAclsAsync(
+                Allow(AclOperation.Describe, Resource.Cluster),
+                Allow(AclOperation.AlterConfigs, Resource.Cluster),
+                Deny(AclOperation.All, Resource.Topic("secret"))
+            );
 
             Assert.Empty((await cluster.StatusAsync()).Topics);
             foreach (var action in Enum.GetValues<BackupAction>().Except([BackupAction.Describe]))
@@ -28,6 +33,21 @@ public sealed class BackupAccessTests
                     ErrorCode.ClusterAuthorizationFailed,
                     (await connection.TryAsync(action, TopicNamed("secret", "mine"))).ErrorCode
                 );
+            foreach (var operation in new sbyte[] { 0, 1 })
+            {
+                var change = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = ConfigResource.BrokerType };
+                change.Configs.Add(
+                    new()
+                    {
+                        Name = "logcluster.backup.retention.ms",
+                        Value = "1000",
+                        ConfigOperation = operation,
+                    }
+                );
+                var changed = await connection.CallAsync(new IncrementalAlterConfigsRequest { Resources = [change] }, version: 1);
+                Assert.Equal(ErrorCode.ClusterAuthorizationFailed, changed.Responses[0].ErrorCode);
+            }
+
             var step = await connection.CallAsync(
                 new DescribeClusterRequest { BackupStep = VersionPrefix.Encode(new BackupStep()) },
                 version: 0

@@ -1,6 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
-using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
@@ -55,6 +55,55 @@ public sealed class BackupRoundTests
             await cluster.RestoreAsync(TopicNamed(Name, atMs: wholeMs));
             await cluster.Delay(TimeSpan.FromSeconds(40));
             Assert.Equal(ValuesOf(0, 20), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void A_half_copied_log_that_is_compacted_while_the_backup_is_off_brings_no_deleted_key_back()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.url", ""), ("logcluster.backup.lag.ms", "3000"));
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync(("cleanup.policy", "compact"), ("delete.retention.ms", "1"), ("min.cleanable.dirty.ratio", "1"));
+            await ProduceAsync("deleted", "back");
+            foreach (var number in Enumerable.Range(0, 40))
+            {
+                await (number == 20 ? ProduceAsync("deleted", null) : ProduceAsync($"{number}", ValueOf(number)));
+                await cluster.Delay(TimeSpan.FromSeconds(number < 30 ? 0 : 5));
+            }
+
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address, BytesPerSecond = 1_024 });
+            await cluster.UntilAsync(() => cluster.KeysWith("/points/").Count > 0);
+            await cluster.OperateAsync(BackupAction.Stop);
+            // The first compaction dates the tombstone, and the second removes it. Both end below the mark.
+            await cluster.AlterAsync(ConfigResource.Topic(Name), ("min.cleanable.dirty.ratio", "0"), ("min.compaction.lag.ms", "45000"));
+            await cluster.Delay(TimeSpan.FromSeconds(60));
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.BackUpAsync();
+
+            await cluster.RestoreAsync(TopicNamed(Name, "copy"));
+            Assert.DoesNotContain("back", await connection.ReadCommittedAsync("copy"), StringComparer.Ordinal);
+
+            Task ProduceAsync(string key, string? value) =>
+                connection.ProduceAsync(Name, Batches.Keyed(cluster.ClientTime.GetUtcNow().ToUnixTimeMilliseconds(), key, value));
+        });
+    }
+
+    [Fact]
+    public void A_store_that_was_emptied_gets_all_records_again()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            cluster.Bucket.Objects.Clear();
+            await cluster.BackUpAsync();
+
+            await cluster.RestoreAsync(TopicNamed(Name, "copy"));
+            Assert.Equal(ValuesOf(0, 3), await connection.ReadCommittedAsync("copy"));
         });
     }
 

@@ -2,7 +2,6 @@ using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using LogCluster.Rules;
-using LogCluster.Simulation.Amqp;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
 namespace LogCluster.Broker.Tests.Backups;
@@ -26,7 +25,10 @@ public sealed class QueueRestoreTests
         cluster.Run(1, connection => connection.CreateTopicAsync("below"));
         cluster.RunAmqp(1, async channel =>
         {
-            await channel.BindAsync(await channel.DeclareAsync("jobs", new() { [argument] = value }), "amq.fanout");
+            await channel.BindAsync(
+                await channel.DeclareAsync("jobs", new() { [argument] = value, ["x-message-ttl"] = 5_000 }),
+                "amq.fanout"
+            );
             await channel.FillAsync("jobs", "done", "held", "also done", "waiting");
             var worker = await cluster.OpenAmqpAsync(1);
             foreach (var isDone in new[] { true, false, true })
@@ -38,7 +40,7 @@ public sealed class QueueRestoreTests
             await cluster.BackUpAsync();
 
             await cluster.RestoreAsync(Jobs());
-            await channel.DeclareAsync("jobs", new() { [argument] = value });
+            await channel.DeclareAsync("jobs", new() { [argument] = value, ["x-message-ttl"] = 5_000 });
             Assert.True(await channel.PublishAsync("amq.fanout", "", "new"));
             Assert.Equal(["held", "waiting", "new"], await channel.DrainAsync("jobs"));
         });

@@ -14,7 +14,7 @@ public sealed class TopicRestoreTests
     [Fact]
     public void A_deleted_topic_comes_back_with_its_offsets_its_settings_and_its_group()
     {
-        using var cluster = WithBackup(1);
+        using var cluster = WithBackup(1, ("offsets.retention.minutes", "1"), ("offsets.retention.check.interval.ms", "10000"));
         cluster.Run(1, async connection =>
         {
             await cluster.CreatePlainAsync(("retention.bytes", "3000"));
@@ -35,7 +35,7 @@ public sealed class TopicRestoreTests
         cluster.Start(1);
         cluster.Run(1, async connection =>
         {
-            await cluster.Delay(TimeSpan.FromSeconds(5));
+            await cluster.Delay(TimeSpan.FromMinutes(2));
             Assert.Equal(["t-0=17"], await connection.CommittedAsync("g"));
             await cluster.BackUpAsync();
             await cluster.Delay(TimeSpan.FromSeconds(5));
@@ -112,7 +112,7 @@ public sealed class TopicRestoreTests
                 Assert.Null(cluster.Image.FindTopic(Name));
             }
 
-            await cluster.RestoreAsync(TopicNamed(Name));
+            await cluster.RestoreAsync(TopicNamed(Name, atMs: await cluster.BackUpAsync()));
             Assert.Equal(ValuesOf(0, 30), await cluster.ReadAsync());
         });
     }
@@ -164,6 +164,31 @@ public sealed class TopicRestoreTests
             await cluster.Delay(TimeSpan.FromSeconds(10));
             Assert.Equal(ValuesOf(0, 10), await cluster.ReadAsync());
             Assert.DoesNotContain("t-0=25", await connection.CommittedAsync("g"), StringComparer.Ordinal);
+        });
+    }
+
+    [Fact]
+    public void A_pending_message_of_an_exchange_is_delivered_by_the_restored_exchange_but_not_by_a_copy()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await connection.CreateTopicAsync(
+                "later",
+                1,
+                ("exchange.type", "fanout"),
+                ("exchange.bindings", Name),
+                ("exchange.delay.ms", "20000")
+            );
+            await connection.ProduceAsync("later", Batches.Of("once"));
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync("later");
+
+            await cluster.RestoreAsync(TopicNamed("later", "copy"));
+            await cluster.RestoreAsync(TopicNamed("later"));
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            Assert.Equal(["once"], await cluster.ReadAsync());
         });
     }
 

@@ -89,7 +89,15 @@ public sealed class RestoreTests
             }
 
             await LogctlAsync(source.Brokers, "backup now --timeout 2m");
-            var status = await new Tool(Executables.Logctl, "-b", source.Brokers.Bootstrap, "backup", "status", "--json").TryAsync();
+            var status = await new Tool(
+                Executables.Logctl,
+                "-b",
+                source.Brokers.Bootstrap,
+                "backup",
+                "status",
+                "--output",
+                "json"
+            ).TryAsync();
             return status
                 .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
                 .Min(line => JsonElement.Parse(line).GetProperty("time").GetDateTimeOffset());

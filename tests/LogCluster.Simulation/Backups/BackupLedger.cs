@@ -29,6 +29,13 @@ internal sealed class BackupLedger
 
     public int EventCount { get; set; }
 
+    /// <summary>The offset of the first attempt to copy each number.</summary>
+    public Dictionary<(int Number, int Partition), long> FirstCopies { get; } = [];
+
+    /// <summary>The last number of <see cref="Before"/>; -1 without one.</summary>
+    public int LastBefore(string flow, long timeMs) =>
+        _acknowledged.FindLast(one => one.Flow == flow && one.AtMs < timeMs) is (not null, var number, _) ? number : -1;
+
     public void Add(string flow, int number, long wallClockMs) => _acknowledged.Add((flow, number, wallClockMs));
 
     /// <summary>The numbers that a point of this time must have.</summary>

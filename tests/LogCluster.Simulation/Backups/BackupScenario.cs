@@ -21,7 +21,6 @@ public static class BackupScenario
         ["reads-progress-after-the-marks"] = new() { ReadsProgressFirst = false },
         ["does-not-wait-for-markers"] = new() { WaitsForMarkers = false },
         ["leaves-transactions-open"] = new() { AbortsOpenTransactions = false },
-        ["keeps-the-last-state-of-an-exchange"] = new() { RewindsExchanges = false },
     };
 
     public static IEnumerable<string> Mistakes => All.Keys;

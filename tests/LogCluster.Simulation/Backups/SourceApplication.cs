@@ -1,8 +1,6 @@
-using LogCluster.AmqpComparison;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 
@@ -28,7 +26,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
             );
         });
         var copier = new Copier(Shared, ledger);
-        _ = (ProduceAsync(), PublishAsync(), copier.Start());
+        _ = (ProduceAsync(), PublishAsync(), copier.Start(), new PointAudit(Shared, ledger).Start());
         while (!copier.HasCommitted)
             await Delay(100);
         await base.RunAsync();
@@ -156,7 +154,10 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
                 TopicData = [new() { TopicId = id.TopicId, PartitionData = [new() { Index = id.Partition, Records = records }] }],
             };
             var response = await RepeatAsync(() => LeaderOf(id), request, version: 13, _ => ErrorCode.None);
-            return response.Responses[0].PartitionResponses[0].ErrorCode == ErrorCode.None;
+            if (response.Responses[0].PartitionResponses[0] is not { ErrorCode: ErrorCode.None } appended)
+                return false;
+            ledger.FirstCopies.TryAdd((_next, id.Partition), appended.BaseOffset);
+            return true;
         }
     }
 }

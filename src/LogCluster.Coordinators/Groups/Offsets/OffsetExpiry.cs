@@ -31,7 +31,7 @@ internal static class OffsetExpiry
 
     private static bool IsExpired(Group group, string topic, CommittedOffset offset, GroupDecisionBuilder decision)
     {
-        if (!decision.Rules.MayExpire(group.IsSubscribed(topic)))
+        if (!decision.Rules.MayExpire(group.IsSubscribed(topic)) || decision.Image.RestoreSourceOf(topic) is not null)
             return false;
         return group.RetentionStartMs(offset) is { } sinceMs
             && offset.IsExpired(decision.WallClockMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
