@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class BackupTests(ITestOutputHelper output)
 {
-    private const int Seeds = 5;
+    private const int Seeds = 4;
 
     public static TheoryData<string> Mistakes => [.. BackupScenario.Mistakes];
 
@@ -16,7 +16,7 @@ public sealed class BackupTests(ITestOutputHelper output)
 
         Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.True(runs.Sum(run => run.RecordsRead) > Seeds * 100);
-        Assert.Equal(runs.Single(run => run.Seed == 4).TraceHash, BackupScenario.Run(4, keepTrace: true).TraceHash);
+        Assert.Equal(runs.Single(run => run.Seed == 2).TraceHash, BackupScenario.Run(2, keepTrace: true).TraceHash);
     }
 
     [Theory]

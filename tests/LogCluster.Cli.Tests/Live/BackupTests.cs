@@ -29,7 +29,7 @@ public sealed class BackupTests : IDisposable
         await node.KillAsync();
         var pack = Assert.Single(Directory.GetFiles(_directory.Path, "*.pack", SearchOption.AllDirectories));
         await File.WriteAllTextAsync(pack, "rot");
-        var verified = (await logctl.RunAsync($"backup verify {_directory.Path} --output json")).EndedWith(1);
+        var verified = (await logctl.RunAsync($"backup verify {_directory.Path} --output jsonl")).EndedWith(1);
         Assert.Equal(["damaged", "ok"], verified.Objects.Select(row => $"{row.GetProperty("result")}"), StringComparer.Ordinal);
         Assert.Contains(Path.GetFileName(pack), verified.Errors, StringComparison.Ordinal);
     }

@@ -96,7 +96,7 @@ public sealed class RestoreTests
                 "backup",
                 "status",
                 "--output",
-                "json"
+                "jsonl"
             ).TryAsync();
             return status
                 .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
