@@ -72,8 +72,9 @@ internal sealed class BrokerService : IDisposable
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
             WaitingBudget = runtime.Budgets.Waiting,
+            Stranded = new(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network)),
         };
-        _server = services.Listeners.Open(table, runtime.Budgets.ClientLimits(config));
+        _server = services.Listeners.Open(apis.WithGateway(table), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter, services.Metadata);
         replicas.Queues.Parts.Services.Topics = services.Topics;
@@ -118,6 +119,7 @@ internal sealed class BrokerService : IDisposable
         _server.Limits = _server.Limits with
         {
             ReservedMax = limits.ConnectionsShare,
+            Balancers = settings.Gateway.Balancers,
             NodesListener = settings.Listeners.Count > 1 ? settings.InterBrokerListener : null,
         };
         _replicas.Live.Changed += current => _ = SetConnectionsMaxAsync(current, limits);

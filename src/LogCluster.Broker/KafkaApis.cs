@@ -1,5 +1,6 @@
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Configs;
+using LogCluster.KafkaApi.Gateway;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Queues;
 using LogCluster.KafkaApi.Records;
@@ -30,6 +31,10 @@ internal sealed class KafkaApis(
 {
     private readonly MetadataCache _metadata = services.Metadata;
     private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
+
+    /// <summary>Puts the gateway before the APIs of a broker.</summary>
+    public GatewayProtocol WithGateway(ApiTable table) =>
+        new(new(table, runtime, settings, clusterId, _metadata, _advertised, services.Listeners, services.Quotas, services.Gate));
 
     /// <summary>The handlers on the listeners of a broker, for clients and other brokers.</summary>
     public IReadOnlyList<IApiHandler> ForBroker() =>

@@ -150,6 +150,9 @@ public static class EventIds
     public const int InvalidFrame = 6003;
     public const int AmqpListening = 6004;
     public const int AmqpClientFailed = 6005;
+    public const int GatewayRefused = 6020;
+    public const int GatewayCutOff = 6021;
+    public const int ClientStranded = 6022;
     public const int LoginRefused = 6101;
     public const int OwnLoginFailed = 6102;
     public const int ListenersOpen = 6103;

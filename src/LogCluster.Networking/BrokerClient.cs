@@ -121,6 +121,24 @@ public sealed class BrokerClient : IDisposable
         return await pending.Task;
     }
 
+    /// <summary>
+    /// Sends the request of another client, under its id and without a timeout. Completes when the bytes have left, with the wait for the
+    /// response; that is null if none is expected. Both throw <see cref="IOException"/>.
+    /// </summary>
+    public async Task<Task<BrokerResponse<TResponse>>?> ForwardAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short version,
+        string clientId,
+        bool expectsResponse
+    )
+        where TRequest : IRequest<TRequest, TResponse>
+        where TResponse : IMessage<TResponse>
+    {
+        var pending = expectsResponse ? new PendingRequest<TResponse>(TRequest.Key, version) : null;
+        await SendFrameAsync(TRequest.Key, request, version, pending, RenewalTimeout, clientId);
+        return pending?.Task;
+    }
+
     private ITimer BreakAfter(TimeSpan timeout, ApiKey key) =>
         _time.CreateTimer(
             _ => Break(new IOException($"{Remote} did not respond to {key} within {timeout.TotalMilliseconds} ms.")),
@@ -150,22 +168,29 @@ public sealed class BrokerClient : IDisposable
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse> => SendFrameAsync(TRequest.Key, request, version, null, RenewalTimeout);
 
-    private async Task SendFrameAsync(ApiKey key, IMessage request, short version, PendingRequest? pending, TimeSpan timeout)
+    private async Task SendFrameAsync(
+        ApiKey key,
+        IMessage request,
+        short version,
+        PendingRequest? pending,
+        TimeSpan timeout,
+        string? clientId = null
+    )
     {
         using var turn = await _sendTurn.AcquireAsync();
         if (pending is not null && _sent - _received.Current >= InFlightMax)
             await _received.WaitForAsync(_sent - InFlightMax + 1, Timeout.InfiniteTimeSpan);
         if (_session is { } session && _time.GetElapsedTime(session.StartedAt) >= session.RenewAfter)
             await LogInAsync(session.Login, timeout);
-        await WriteAsync(key, request, version, pending);
+        await WriteAsync(key, request, version, pending, clientId);
     }
 
-    private async ValueTask WriteAsync(ApiKey key, IMessage request, short version, PendingRequest? pending)
+    private async ValueTask WriteAsync(ApiKey key, IMessage request, short version, PendingRequest? pending, string? clientId = null)
     {
         var frame = Frame.Begin();
         try
         {
-            RequestHeader.Write(frame, key, version, Enqueue(pending), _clientId);
+            RequestHeader.Write(frame, key, version, Enqueue(pending), clientId ?? _clientId);
             request.Write(frame, version);
         }
         catch

@@ -90,6 +90,15 @@ public sealed partial class Connection : IDisposable
         }
     }
 
+    /// <summary>The client for which the peer, a gateway, has opened this connection; null for all other connections.</summary>
+    public ForwardedClient? Forwarded { get; private set; }
+
+    /// <summary>The sender of its requests: the client of a gateway, or else the peer itself.</summary>
+    public Caller Origin => Forwarded?.Caller ?? Caller;
+
+    /// <summary>The state that the server's protocol keeps for this connection; most have none.</summary>
+    public object? ProtocolState { get; set; }
+
     /// <summary>The bytes that the connections of its user wait for; 0 without a user.</summary>
     internal long AwaitedByUserBytes => (_requestShare?.AwaitedBytes ?? 0) + (_responseShare?.AwaitedBytes ?? 0);
 
@@ -112,7 +121,10 @@ public sealed partial class Connection : IDisposable
     /// </summary>
     public bool IsAbandoned => _closed.Task.IsCompleted || _closing.IsCancellationRequested || _channel.HasPeerClosed;
 
-    /// <summary>True if the node has closed the connection for a trouble of its own, such as a stop or a stalled disk.</summary>
+    /// <summary>
+    /// True if the node has closed the connection for a trouble of its own, such as a stop or a stalled disk. The end of a forwarded one
+    /// is a trouble of its gateway, unless <see cref="OnClientLeft"/> came before.
+    /// </summary>
     public bool IsDismissed { get; private set; }
 
     /// <summary>Cancelled when this side closes the connection.</summary>
@@ -176,6 +188,32 @@ public sealed partial class Connection : IDisposable
     {
         _channel.UseReceiveBudget(budget);
         _responseBudget = budget;
+    }
+
+    /// <summary>From the next request on, the connection belongs to this client, and its memory counts in that user's shares.</summary>
+    internal void Forward(ForwardedClient client, MemoryBudget requests)
+    {
+        (Forwarded, IsDismissed) = (client, true);
+        _requestShare = requests.ShareOf(client.Caller.Principal);
+        _responseBudget = _responseShare = _limits.ResponseBudget.ShareOf(client.Caller.Principal);
+        _channel.UseReceiveBudget(_requestShare);
+    }
+
+    /// <summary>The forwarded client has closed its own connection.</summary>
+    public void OnClientLeft() => IsDismissed = _closing.IsCancellationRequested;
+
+    /// <summary>Waits while other responses wait for memory, but only until the connection is closed. Never fails.</summary>
+    public async ValueTask WaitForResponseMemoryAsync()
+    {
+        try
+        {
+            if (_responseBudget.IsExhausted)
+                await _responseBudget.AcquireAsync(0, cancellation: _closing.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            // The sending loop drops the response.
+        }
     }
 
     /// <summary>
@@ -478,7 +516,7 @@ public sealed partial class Connection : IDisposable
     }
 
     /// <summary>Closes the connection through no fault of its peer.</summary>
-    internal void Dismiss()
+    public void Dismiss()
     {
         IsDismissed = true;
         Dispose();
@@ -496,3 +534,7 @@ public sealed partial class Connection : IDisposable
     [LoggerMessage(EventId = EventIds.InvalidFrame, Level = LogLevel.Warning, Message = "Closing the connection of {Remote}: {Reason}")]
     private partial void LogInvalidFrame(PeerAddress remote, string reason);
 }
+
+/// <summary>A client whose requests arrive through the gateway of another node.</summary>
+/// <param name="IsSplit">The gateway sends only parts of them, and charges their quotas itself.</param>
+public sealed record ForwardedClient(Caller Caller, bool IsSplit);

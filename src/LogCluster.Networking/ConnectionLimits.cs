@@ -39,6 +39,9 @@ public sealed record ConnectionLimits
     /// <summary>Limits how fast new connections may come. Null for no limit. <see cref="NodesListener"/> is exempt.</summary>
     public IConnectionRates? Rates { get; init; }
 
+    /// <summary>The peers that name their clients by the PROXY protocol; null if none does.</summary>
+    public Balancers? Balancers { get; init; }
+
     /// <summary><c>max.connections.per.ip</c>.</summary>
     public int ConnectionsPerAddressMax { get; init; } = int.MaxValue;
 

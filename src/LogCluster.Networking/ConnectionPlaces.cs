@@ -15,9 +15,15 @@ internal sealed class ConnectionPlaces
     /// <summary>The reserved ones without a request yet, oldest first, each with the limit that it exceeds.</summary>
     private readonly List<(Connection Connection, string Limit)> _onTrial = [];
 
+    /// <summary>Ordinary ones whose address is that of a gateway, which has counted the address of their client.</summary>
+    private readonly HashSet<Connection> _forwarded = [];
+
+    /// <summary>Sockets that take an ordinary place, but are no connections of this server.</summary>
+    public int LentCount { get; set; }
+
     public IReadOnlyList<(Connection Connection, string Limit)> OnTrial => _onTrial;
 
-    public bool HasRoom(ConnectionLimits limits) => _ordinary.Count < limits.ConnectionsMax;
+    public bool HasRoom(ConnectionLimits limits) => _ordinary.Count + LentCount < limits.ConnectionsMax;
 
     /// <summary>Gives the connection an ordinary place and returns null, or returns the limit that prevents it.</summary>
     public string? TryAdd(Connection connection, ConnectionLimits limits)
@@ -66,6 +72,21 @@ internal sealed class ConnectionPlaces
             EndTrial(connection);
         if (!_ordinary.Remove(connection))
             return;
+        if (!_forwarded.Remove(connection))
+            UncountAddress(connection);
+    }
+
+    /// <summary>The connection keeps its place, but no longer counts for its address. Call it at most once.</summary>
+    public void OnForwarded(Connection connection)
+    {
+        if (!_ordinary.Contains(connection))
+            return;
+        _forwarded.Add(connection);
+        UncountAddress(connection);
+    }
+
+    private void UncountAddress(Connection connection)
+    {
         var left = --_ordinaryByHost[connection.Remote.Host];
         Invariant.Check(left >= 0);
         if (left == 0)

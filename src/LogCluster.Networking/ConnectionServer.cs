@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using Microsoft.Extensions.Logging;
 
@@ -22,6 +23,9 @@ public sealed partial class ConnectionServer(
 
     /// <summary>How long a connection on trial may be silent. A node sends its first request as soon as it has connected.</summary>
     private static readonly TimeSpan TrialMax = TimeSpan.FromSeconds(2);
+
+    /// <summary>A balancer sends its header as soon as it has connected.</summary>
+    private static readonly TimeSpan ProxyHeaderTimeMax = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
     private readonly List<IFrameListener> _listeners = [];
@@ -87,6 +91,27 @@ public sealed partial class ConnectionServer(
         }
     }
 
+    /// <summary>Counts another socket among the connections of clients, until the result is disposed once. Null at their limit.</summary>
+    public IDisposable? TryLendPlace()
+    {
+        lock (_lock)
+        {
+            if (!_places.HasRoom(_limits))
+                return null;
+            _places.LentCount++;
+            return new LentPlace(this);
+        }
+    }
+
+    /// <summary>Gives the connection of a gateway to its client. Call it once, within a request of that connection.</summary>
+    /// <param name="requests">The memory for its further requests.</param>
+    public void Forward(Connection connection, ForwardedClient client, MemoryBudget requests)
+    {
+        connection.Forward(client, requests);
+        lock (_lock)
+            _places.OnForwarded(connection);
+    }
+
     /// <summary>Starts to listen; returns the actual address.</summary>
     /// <param name="sessions">Another protocol for this address. Its connections count in the same limits.</param>
     public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol? sessions = null)
@@ -105,24 +130,56 @@ public sealed partial class ConnectionServer(
     private async Task AcceptAsync(string name, IFrameListener listener, ISessionProtocol? sessions)
     {
         await Task.Yield();
+        var pauses = new ConnectionMute(time);
         while (await listener.AcceptAsync() is { } channel)
         {
-            var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
-            {
-                Guard = GuardOf?.Invoke(name, channel),
-                Sessions = sessions,
-            };
-            var (tooFast, pause) =
-                _limits.Rates is { } rates && !connection.IsOnNodesListener(_limits) ? rates.Admit(channel.Remote.Host) : default;
-            var refusal = TryAdd(connection, tooFast);
-            if (refusal is not null)
-            {
-                LogConnectionRefused(channel.Remote, refusal);
-                channel.Dispose();
-            }
-
-            if (pause > TimeSpan.Zero)
+            if (_limits.Balancers?.Includes(name, channel.Remote.Host) == true)
+                _ = AdmitProxiedAsync(name, channel, sessions, pauses);
+            else if (Admit(name, channel, sessions) is { Ticks: > 0 } pause)
                 await Task.Delay(pause, time);
+            if (pauses.Left is { Ticks: > 0 } left)
+                await Task.Delay(left, time);
+        }
+    }
+
+    /// <summary>Serves or refuses a connection. Returns how long its listener must accept no other.</summary>
+    private TimeSpan Admit(string name, IFrameChannel channel, ISessionProtocol? sessions)
+    {
+        var connection = new Connection(name, channel, processor, _limits, time, logger, fail)
+        {
+            Guard = GuardOf?.Invoke(name, channel),
+            Sessions = sessions,
+        };
+        var (tooFast, pause) =
+            _limits.Rates is { } rates && !connection.IsOnNodesListener(_limits) ? rates.Admit(channel.Remote.Host) : default;
+        var refusal = TryAdd(connection, tooFast);
+        if (refusal is not null)
+        {
+            LogConnectionRefused(channel.Remote, refusal);
+            channel.Dispose();
+        }
+
+        return pause;
+    }
+
+    /// <summary>Reads the client's address first, so that all limits and the login see that one.</summary>
+    private async Task AdmitProxiedAsync(string name, IFrameChannel channel, ISessionProtocol? sessions, ConnectionMute pauses)
+    {
+        try
+        {
+            using (TryLendPlace() ?? throw new InvalidFrameException($"{_limits.ConnectionsMaxOrigin} is {_limits.ConnectionsMax}"))
+            using (time.CreateTimer(_ => channel.Dispose(), null, ProxyHeaderTimeMax, Timeout.InfiniteTimeSpan))
+                await network.RunOnLoopAsync(channel.ReceiveProxyHeaderAsync);
+            pauses.Extend(Admit(name, channel, sessions));
+        }
+        catch (Exception e)
+        {
+            channel.Dispose();
+            // The health check of a balancer just closes its connection.
+            if (e is InvalidFrameException)
+                LogConnectionRefused(channel.Remote, e.Message);
+            else if (e is not IOException)
+                fail(e);
         }
     }
 
@@ -216,10 +273,10 @@ public sealed partial class ConnectionServer(
 
         // A user that waits for its own share loses only its own connections.
         var awaitedByUser = new Dictionary<Principal, long>();
-        stuck.ForEach(candidate => awaitedByUser.TryAdd(candidate.Connection.Caller.Principal, candidate.Connection.AwaitedByUserBytes));
+        stuck.ForEach(candidate => awaitedByUser.TryAdd(candidate.Connection.Origin.Principal, candidate.Connection.AwaitedByUserBytes));
         foreach (var (connection, _) in stuck.OrderByDescending(candidate => candidate.Stalled))
         {
-            var user = connection.Caller.Principal;
+            var user = connection.Origin.Principal;
             if (awaitedBytes <= 0 && awaitedByUser.GetValueOrDefault(user) <= 0)
                 continue;
             awaitedBytes -= connection.HeldBytes;
@@ -250,6 +307,15 @@ public sealed partial class ConnectionServer(
         }
 
         await Task.WhenAll(running);
+    }
+
+    private sealed class LentPlace(ConnectionServer server) : IDisposable
+    {
+        public void Dispose()
+        {
+            lock (server._lock)
+                server._places.LentCount--;
+        }
     }
 
     [LoggerMessage(EventId = EventIds.ConnectionClosed, Level = LogLevel.Warning, Message = "Closed the connection of {Remote}: {Reason}")]

@@ -73,6 +73,12 @@ public interface IFrameChannel : IDisposable
     /// <summary>Limits the next frames, until a call with null. A network that gets its frames whole has no memory to protect.</summary>
     void Restrict(FrameRestriction? restriction) { }
 
+    /// <summary>
+    /// Reads a <see cref="ProxyHeader"/> before TLS and frames, whose client becomes <see cref="Remote"/>. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    Task ReceiveProxyHeaderAsync() => throw new InvalidFrameException("this network carries no PROXY protocol");
+
     /// <summary>Switches to TLS before the first frame. Throws <see cref="IOException"/>.</summary>
     Task SecureAsync(TlsHandshake handshake) => throw new LoginException("This network carries no TLS.");
 

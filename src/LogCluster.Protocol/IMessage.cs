@@ -43,6 +43,9 @@ public interface IRequest<TSelf, TResponse> : IRequest, IMessage<TSelf>
     where TResponse : IMessage<TResponse>
 {
     static abstract ApiKey Key { get; }
+
+    /// <summary>A request with the same fields, which shares its lists and bytes with this one.</summary>
+    TSelf ShallowCopy();
 }
 
 /// <summary>A response that tells the client how long a quota throttles it.</summary>

@@ -51,6 +51,9 @@ public static class FindingText
             Finding.BrokersInService f => $"{Plural.Of(f.Count, "broker")} in service"
                 + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
+            Finding.ClientStranded f =>
+                $"a client at {f.Host} was sent to {f.GivenAddress}, and has not come back; if it cannot reach that, "
+                    + $"change {f.Listener} in advertised.listeners, or offer one address with logcluster.gateway.listeners",
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",

@@ -45,14 +45,17 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>
     /// Connects to a broker, and learns its versions. Throws <see cref="IOException"/> when there is no broker at the address.
     /// </summary>
-    public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout)
+    /// <param name="broker">The one to which a gateway at this address must lead; null for any.</param>
+    public static async Task<BrokerConnection> OpenAsync(ClusterAccess access, PeerAddress address, TimeSpan timeout, NodeId? broker = null)
     {
         if (timeout < access.Timeout)
             await access.ResolveAsync(address);
         var client = await BrokerClient.ConnectAsync(access.Dialer, address, access.ClientId, access.Time, timeout);
         try
         {
-            using var response = await client.SendAsync(Introduction(access.ClientId), ApiVersionsVersion, timeout);
+            var request = Introduction(access.ClientId);
+            (request.WantsNodes, request.WantedNode) = (true, (broker ?? NodeId.None).Value);
+            using var response = await client.SendAsync(request, ApiVersionsVersion, timeout);
             if (response.Body.ErrorCode != ErrorCode.None)
                 throw new IOException($"{address} did not report its API versions: {response.Body.ErrorCode.Name()}.");
             return new BrokerConnection(client, access, address, response.Body, timeout);

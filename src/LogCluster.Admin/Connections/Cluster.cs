@@ -29,7 +29,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>A change may wait longer, so that it survives an election on a busy machine.</summary>
     private static readonly TimeSpan ChangePatience = TimeSpan.FromSeconds(10);
 
-    private readonly Dictionary<(string Address, bool ForMetadata), Task<BrokerConnection>> _connections = [];
+    private readonly Dictionary<(string Address, NodeId? Broker), Task<BrokerConnection>> _connections = [];
     private readonly GapCollector _gaps = new();
     private readonly AsyncLocal<GapCollector?> _gapsOfCall = new();
     private BrokerConnection? _any;
@@ -89,9 +89,10 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// Opens a connection to any node, which the caller disposes. Throws <see cref="IOException"/> if it does not respond, and
     /// <see cref="OtherClusterException"/> if it belongs to another cluster.
     /// </summary>
-    public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience)
+    /// <param name="broker">The one to which a gateway at this address must lead; null for any.</param>
+    public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience, NodeId? broker = null)
     {
-        var connection = await BrokerConnection.OpenAsync(access, address, patience);
+        var connection = await BrokerConnection.OpenAsync(access, address, patience, broker);
         try
         {
             var id = await connection.ReadClusterIdAsync();
@@ -108,7 +109,10 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>The address at which this client reaches a broker.</summary>
-    public PeerAddress AddressOf(BrokerInfo broker) => broker.Id == access.LocalBroker ? access.Bootstrap[0] : broker.Address;
+    public PeerAddress AddressOf(BrokerInfo broker) =>
+        broker.Id == access.LocalBroker ? access.Bootstrap[0]
+        : _any is { Versions.IsGateway: true } gateway ? gateway.Address
+        : broker.Address;
 
     /// <summary>
     /// Connects to the first broker of the bootstrap list that responds. The connection is not shared with the requests to leaders and
@@ -126,8 +130,8 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             {
                 return _any =
                     _candidates.Count > 1
-                        ? await ConnectAsync(address, forMetadata: true).WaitAsync(BootstrapPatience, Time)
-                        : await ConnectAsync(address, forMetadata: true);
+                        ? await ConnectAsync(address, broker: null).WaitAsync(BootstrapPatience, Time)
+                        : await ConnectAsync(address, broker: null);
             }
             catch (IOException fault)
             {
@@ -143,7 +147,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         {
             try
             {
-                return _any = await ConnectAsync(address, forMetadata: true);
+                return _any = await ConnectAsync(address, broker: null);
             }
             catch (IOException fault)
             {
@@ -156,7 +160,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 
     /// <summary>
     /// Calls any broker, and another one of the bootstrap list if the connection breaks within the timeout. So the call must be safe to
-    /// repeat.
+    /// repeat. The address of a gateway may itself lead to another one.
     /// </summary>
     public async Task<T> CallAnyAsync<T>(Func<BrokerConnection, Task<T>> call)
     {
@@ -168,7 +172,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             {
                 return await call(any);
             }
-            catch (IOException) when (attempt < _candidates.Count)
+            catch (IOException) when (attempt < _candidates.Count || any.Versions.IsGateway)
             {
                 if (delay.IsOver)
                     throw;
@@ -195,7 +199,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
 
         try
         {
-            return await ConnectAsync(AddressOf(broker));
+            return await ConnectAsync(AddressOf(broker), node);
         }
         catch (IOException fault)
         {
@@ -298,7 +302,9 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>Connects to these brokers at the same time, and returns the ids of those that do not respond.</summary>
     public async Task<IReadOnlySet<int>> FindSilentAsync(IEnumerable<BrokerInfo> brokers)
     {
-        var probes = await Task.WhenAll(brokers.Select(async broker => (Broker: broker, Fault: await ProbeAsync(AddressOf(broker)))));
+        var probes = await Task.WhenAll(
+            brokers.Select(async broker => (Broker: broker, Fault: await ProbeAsync(AddressOf(broker), broker.Id)))
+        );
         var silent = Array.FindAll(probes, probe => probe.Fault is not null);
         foreach (var (broker, fault) in silent)
             await NoteWrongAddressAsync(broker, fault!);
@@ -308,7 +314,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>A silent broker may be the one that has just named its address, or that address may lead to another cluster.</summary>
     private async Task NoteWrongAddressAsync(BrokerInfo silent, Exception fault)
     {
-        if (_any is { IsBroken: false } any && silent.Id != access.LocalBroker)
+        if (_any is { IsBroken: false, Versions.IsGateway: false } any && silent.Id != access.LocalBroker)
             Gaps.WrongAddress ??= await WrongAdvertisedAddress.FindAsync(access, any, silent, fault);
     }
 
@@ -322,12 +328,12 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     }
 
     /// <summary>Returns why the broker at an address does not respond; null if it does.</summary>
-    private async Task<Exception?> ProbeAsync(PeerAddress address)
+    private async Task<Exception?> ProbeAsync(PeerAddress address, NodeId broker)
     {
         try
         {
             await access.ResolveAsync(address);
-            await ConnectAsync(address).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
+            await ConnectAsync(address, broker).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
             return null;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
@@ -336,17 +342,18 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         }
     }
 
-    private async Task<BrokerConnection> ConnectAsync(PeerAddress address, bool forMetadata = false)
+    /// <param name="broker">Null for the connection that asks for metadata.</param>
+    private async Task<BrokerConnection> ConnectAsync(PeerAddress address, NodeId? broker)
     {
         Task<BrokerConnection> opening;
         lock (_connections)
         {
             if (
-                !_connections.TryGetValue((address.ToString(), forMetadata), out opening!)
+                !_connections.TryGetValue((address.ToString(), broker), out opening!)
                 || opening.IsFaulted
                 || (opening.IsCompletedSuccessfully && opening.Result.IsBroken)
             )
-                _connections[(address.ToString(), forMetadata)] = opening = OpenAsync(address, Timeout);
+                _connections[(address.ToString(), broker)] = opening = OpenAsync(address, Timeout, broker);
         }
 
         return await opening;

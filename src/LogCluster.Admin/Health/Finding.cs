@@ -15,6 +15,7 @@ public abstract record Finding
         this
             is GroupUnwell
                 or GroupsUnserved
+                or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
                 or LogsTruncated
@@ -76,6 +77,9 @@ public abstract record Finding
     public sealed record BrokersInService(int Count, IReadOnlyList<int> Former) : Finding;
 
     public sealed record WrongAddress(WrongAdvertisedAddress Address) : Finding;
+
+    /// <summary>A client keeps asking for metadata, and never comes to the address in it. It may only be a monitor.</summary>
+    public sealed record ClientStranded(string Host, string Listener, string GivenAddress) : Finding;
 
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
 
@@ -79,6 +80,11 @@ public static class NodeChecks
             brokers.Where(broker => !withReplicas.Contains(broker.Info.Id.Value)),
             TimeSpan.FromSeconds(SilenceSecondsMax)
         );
+        var stranded = await Task.WhenAll(
+            brokers
+                .Where(broker => broker is { Responds: true, IsFenced: false })
+                .Select(broker => FindStrandedAsync(admin.Cluster, broker.Info.Id))
+        );
         return (
             new Finding.BrokersInService(brokers.Count - former.Count, former),
             [
@@ -91,8 +97,27 @@ public static class NodeChecks
                         : new Finding.BrokerOutOfService(broker)
                     ),
                 .. missing.Select(id => new Finding.BrokerUnregistered(id)),
+                .. stranded.SelectMany(found => found).DistinctBy(found => (found.Listener, found.GivenAddress)),
             ]
         );
+    }
+
+    private static async Task<List<Finding.ClientStranded>> FindStrandedAsync(Cluster cluster, NodeId broker)
+    {
+        try
+        {
+            var connection = await cluster.ConnectAsync(broker);
+            if (!connection.Supports(ApiKey.DescribeCluster))
+                return [];
+            var request = new DescribeClusterRequest { WantsStrandedClients = true };
+            using var response = await connection.SendAsync(request);
+            return response.Body.StrandedClients.ConvertAll(one => new Finding.ClientStranded(one.Host, one.Listener, one.GivenAddress));
+        }
+        catch (IOException)
+        {
+            // A silent broker is a finding of its own.
+            return [];
+        }
     }
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> DisksAsync(AdminClient admin, double percentMax)

@@ -27,7 +27,7 @@ public sealed class AlterReplicaLogDirsHandler(PartitionFinder finder, Partition
     protected override ValueTask<AlterReplicaLogDirsResponse?> HandleAsync(AlterReplicaLogDirsRequest request, RequestContext context) =>
         new(Respond(request, Move));
 
-    private static AlterReplicaLogDirsResponse Respond(AlterReplicaLogDirsRequest request, Func<TopicPartition, string, ErrorCode> move)
+    internal static AlterReplicaLogDirsResponse Respond(AlterReplicaLogDirsRequest request, Func<TopicPartition, string, ErrorCode> move)
     {
         var results =
             from directory in request.Dirs

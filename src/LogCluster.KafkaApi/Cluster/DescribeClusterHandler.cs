@@ -56,6 +56,8 @@ public sealed class DescribeClusterHandler(
             response.Traffic = VersionPrefix.Encode(traffic.Since(request.TrafficSinceMs));
         if (request.ProgramsOf.Count > 0 && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
             response.Programs = await programs.AskAsync(request.ProgramsOf);
+        if (request.WantsStrandedClients && context.Access.Allows(AclOperation.Describe, Resource.Cluster))
+            response.StrandedClients = context.Table.Stranded?.List() ?? [];
         if (isController)
             AddControllers(response, context);
         else

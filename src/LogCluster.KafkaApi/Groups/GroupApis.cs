@@ -29,7 +29,7 @@ internal static class GroupApis
         return heldBytes == 0 || waiting.TryAcquire(heldBytes);
     }
 
-    public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Connection.Remote.Host);
+    public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Caller.Host);
 
     /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
     public static Fault? CheckMember(Access access, string groupId, IEnumerable<string>? topics) =>

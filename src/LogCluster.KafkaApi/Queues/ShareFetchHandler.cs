@@ -54,7 +54,8 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
             await round.AcquireAsync(
                 new(request.MaxRecords, request.MaxBytes, request.ShareAcquireMode == BatchOptimized),
                 context.TryBudgetWait() ? request.MaxWaitMs : Math.Min(request.MaxWaitMs, UnbudgetedWaitMsMax),
-                context.RequestBytes
+                context.RequestBytes,
+                context.Hurry
             );
         await round.CompleteAsync(request.ShareSessionEpoch == ShareSessions.CloseEpoch);
         return Respond(round, context);

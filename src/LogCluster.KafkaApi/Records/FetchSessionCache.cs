@@ -37,7 +37,7 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     /// </summary>
     public ErrorCode Begin(FetchRequest request, bool usesTopicIds, Connection connection, out FetchSession? session)
     {
-        session = _sessions.GetValueOrDefault(request.SessionId) is { } found && found.Owner == connection.Caller.Principal ? found : null;
+        session = _sessions.GetValueOrDefault(request.SessionId) is { } found && found.Owner == connection.Origin.Principal ? found : null;
         if (request.SessionEpoch is FinalEpoch or InitialEpoch)
         {
             if (session is not null)
@@ -69,7 +69,7 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     {
         lock (_lock)
         {
-            if (TryAdd(connection.Caller.Principal, usesTopicIds) is not { } session)
+            if (TryAdd(connection.Origin.Principal, usesTopicIds) is not { } session)
                 return null;
             var error = session.BeginFetch(request, usesTopicIds, connection);
             Invariant.Check(error == ErrorCode.None);

@@ -9,28 +9,42 @@ namespace LogCluster.KafkaApi.Requests;
 /// <summary>
 /// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
 /// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
-/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate.
+/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate. A gateway does the
+/// same, and names its own address for every broker.
 /// </summary>
 public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache metadata)
 {
+    private const string AddressMark = "address=";
+    private const int HostLengthMax = 253;
+
     private readonly bool _isLone = settings.MakesItsOwnCluster;
 
     /// <summary>Returns the address of a broker for the client of this connection. Null when the broker has no such listener.</summary>
     public PeerAddress? AddressOf(BrokerImage broker, Connection connection)
     {
-        if (_isLone && broker.Id == settings.Self)
-        {
-            var advertised = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address;
-            var address = advertised ?? connection.Local;
-            if (settings.ProtocolOf(connection.Listener).HasTls)
-                return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
-            if (advertised is { Host.Length: > 0 })
-                return address;
-            return address with { Host = IsForwarded(connection) ? "127.0.0.1" : connection.Local.Host };
-        }
-
+        if ((_isLone && broker.Id == settings.Self) || settings.Gateway.Includes(connection.Listener))
+            return OwnAddressFor(connection);
         var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == connection.Listener);
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
+    }
+
+    /// <summary>The address of a gateway. A connection never shows what its client has dialled, but a client id may say it.</summary>
+    internal PeerAddress GatewayAddressFor(RequestContext context) =>
+        context.ClientId?.Split(',').FirstOrDefault(word => word.StartsWith(AddressMark, StringComparison.Ordinal)) is { } named
+        && ListenerSpec.TryParse($"client://{named[AddressMark.Length..]}")
+            is { NamesHost: true, Address.Host.Length: <= HostLengthMax } spec
+            ? spec.Address
+            : OwnAddressFor(context.Connection);
+
+    private PeerAddress OwnAddressFor(Connection connection)
+    {
+        var advertised = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address;
+        var address = advertised ?? connection.Local;
+        if (settings.ProtocolOf(connection.Listener).HasTls)
+            return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
+        if (advertised is { Host.Length: > 0 })
+            return address;
+        return address with { Host = IsForwarded(connection) ? "127.0.0.1" : connection.Local.Host };
     }
 
     /// <summary>

@@ -132,24 +132,44 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         try
         {
             RepeatedEntries.RemoveFrom(request, context.HasManyEntries);
-            var admission = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
-            // Clients treat a denial as final, but retry after a closed connection.
-            if (!admission.IsAllowed && !context.Table.Authorizer.IsReady)
-                throw new InvalidFrameException(
-                    $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
-                );
-            var response = admission.Refusal ?? await HandleAsync(request, context);
-            if (response is null)
-                return admission.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
-            if (admission.Refusal is null)
-                context.Audit(ChangesOf(request, response));
-            admission.Amend?.Invoke(response);
-            return context.Write(response, context.Version);
+            if (context.Relay.Router is { } router)
+                return await router.RespondAsync(this, request, context);
+            var admission = Admit(request, context);
+            var response = Complete(request, admission.Refusal ?? await HandleAsync(request, context), admission, context);
+            return response is null ? null : context.Write(response, context.Version);
         }
         finally
         {
             context.End();
         }
+    }
+
+    /// <summary>Authorizes and handles the part of a request that an <see cref="IRequestRouter"/> leaves to this node.</summary>
+    internal async ValueTask<TResponse?> ServeAsync(TRequest part, RequestContext context)
+    {
+        var admission = Admit(part, context);
+        return Complete(part, admission.Refusal ?? await HandleAsync(part, context), admission, context);
+    }
+
+    private Admission Admit(TRequest request, RequestContext context)
+    {
+        var admission = context.Access.IsUnlimited ? Allowed : Authorize(request, context);
+        // Clients treat a denial as final, but retry after a closed connection.
+        if (!admission.IsAllowed && !context.Table.Authorizer.IsReady)
+            throw new InvalidFrameException(
+                $"{context.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet."
+            );
+        return admission;
+    }
+
+    private TResponse? Complete(TRequest request, TResponse? response, Admission admission, RequestContext context)
+    {
+        if (response is null)
+            return admission.IsAllowed ? null : throw new InvalidFrameException($"A {Key} request without a response was denied.");
+        if (admission.Refusal is null)
+            context.Audit(ChangesOf(request, response));
+        admission.Amend?.Invoke(response);
+        return response;
     }
 
     /// <summary>The result of checking the access of a request.</summary>
@@ -210,7 +230,12 @@ public sealed class RequestContext(
     public Caller Caller { get; } = caller;
 
     /// <summary>The sender, as the node's services want to know it.</summary>
-    public Client Client => new(Caller, ClientId, ApiNames[(int)Api], Connection);
+    public Client Client => new(Caller, ClientId, ApiNames[(int)Api], Connection) { IsPaid = Relay.IsSplit };
+
+    internal RequestRelay Relay { get; init; }
+
+    /// <summary>Cancelled when a gateway wants the response of a waiting fetch now.</summary>
+    internal CancellationToken Hurry => Relay.Hurry?.Token ?? default;
 
     /// <summary>The sender of a change. The audit log also names the broker that has forwarded it.</summary>
     public Sender Sender =>

@@ -29,6 +29,9 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     /// <summary>Counts the decoded entries of requests that wait; null for a listener on which none does.</summary>
     public MemoryBudget? WaitingBudget { get; init; }
 
+    /// <summary>Learns which clients have come back; null for a listener that serves no metadata.</summary>
+    public StrandedClients? Stranded { get; init; }
+
     /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
 
@@ -54,11 +57,14 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         Start(frame, connection, connection.Caller, usage);
 
     /// <summary>Starts a request that came in an Envelope, in the name of its original caller.</summary>
-    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage = null)
+    public RequestRun Start(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage = null) =>
+        Start(frame, connection, caller, usage, relay: default);
+
+    internal RequestRun Start(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage, RequestRelay relay)
     {
         try
         {
-            return StartRequest(frame, connection, caller, usage);
+            return StartRequest(frame, connection, caller, usage, relay);
         }
         catch
         {
@@ -67,7 +73,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         }
     }
 
-    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage)
+    private RequestRun StartRequest(PooledBuffer frame, Connection connection, Caller caller, RequestUsage? usage, RequestRelay relay)
     {
         var reader = new WireReader(frame.Memory) { EntriesMax = EntriesMax };
         var ahead = reader;
@@ -83,11 +89,12 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
             throw new InvalidFrameException($"The request header is malformed: {reader.Error}.");
         if (!_handlers.TryGetValue(header.RequestApiKey, out var handler))
             throw new InvalidFrameException($"The API key {header.RequestApiKey} is not offered. {Advice(header.ClientId)}");
-        var context = new RequestContext(this, handler.Key, header, connection, caller, frame);
+        var context = new RequestContext(this, handler.Key, header, connection, caller, frame) { Relay = relay };
         if (!ApiVersions.Get(handler.Key).Supports(context.Version))
             return RejectVersion(context);
         var size = frame.Memory.Length;
         context.Usage = usage;
+        Stranded?.OnRequest(context);
         var response = handler.RunAsync(context, ref reader).Preserve();
         if (metrics is not null)
             response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
@@ -121,7 +128,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         };
 
     /// <summary>Completes when the request has ended, and never fails.</summary>
-    private static async ValueTask EndOf(ValueTask<WireWriter?> response)
+    internal static async ValueTask EndOf(ValueTask<WireWriter?> response)
     {
         try
         {

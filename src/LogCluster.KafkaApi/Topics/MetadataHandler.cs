@@ -77,6 +77,9 @@ public sealed class MetadataHandler(
             )
         )
             topic.TopicAuthorizedOperations = access.OperationsOn(Resource.Topic(topic.Name ?? ""));
+        // A gateway gives its client another address.
+        if (context is { Relay.Router: null, Connection.Forwarded: null })
+            context.Table.Stranded?.OnMetadata(request, response, context);
         return response;
     }
 

@@ -107,7 +107,8 @@ public sealed class ShareRound : IOffsetWaiter
 
     /// <summary>Waits until some partition has records or an error. The client's quota may lower the limit of bytes.</summary>
     /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
-    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes)
+    /// <param name="hurry">Ends the wait as its timeout would.</param>
+    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken hurry = default)
     {
         limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
         using var wait = BudgetedWait.Begin(
@@ -125,6 +126,7 @@ public sealed class ShareRound : IOffsetWaiter
             var left = wait.Time - _node.Time.GetElapsedTime(startedAt);
             if (
                 left <= TimeSpan.Zero
+                || hurry.IsCancellationRequested
                 || _watched.Count == 0
                 || _outcomes.Values.Any(outcome => outcome.Taken is not null || outcome.Error != ErrorCode.None)
             )
@@ -132,6 +134,7 @@ public sealed class ShareRound : IOffsetWaiter
             foreach (var outcome in _outcomes.Values)
                 outcome.StoringAcknowledgements ??= outcome.Acknowledged?.StoreAsync();
             var seen = _wakes.Current;
+            using var wake = hurry.Register(static round => ((ShareRound)round!).Signal(WaitOutcome.Interrupted), this);
             var longest = _lacksTokens ? GroupRate.Pause : ShortWaitMax;
             var watches = _lacksTokens ? [] : _watched.ConvertAll(watched => watched.Monitor.Register(watched.Seen + 1, this));
             await Task.Yield();

@@ -19,6 +19,9 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     public const int OpenEpoch = 0;
     public const int CloseEpoch = -1;
 
+    /// <summary>A gateway that waits for its client shows twice in this time that it is there.</summary>
+    public static readonly TimeSpan GatewaySilenceMax = TimeSpan.FromSeconds(1);
+
     private readonly int _sessionsMax = config.Current.GroupShareMaxShareSessions;
 
     /// <summary>Held while a session opens or ends. The other requests of a session need no lock: they come one at a time.</summary>
@@ -99,21 +102,39 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     private async Task WatchAsync(Connection connection)
     {
         await Task.Yield();
-        await connection.Closed;
+        var step = GatewaySilenceMax / 4;
+        using (connection.Forwarded is { IsSplit: true } ? node.Time.CreateTimer(_ => ExcuseIfSilent(connection), null, step, step) : null)
+            await connection.Closed;
         List<ShareSession> orphans;
         lock (_lock)
         {
             _watched.Remove(connection);
-            // Sorted, because the order of hashes differs from run to run.
-            orphans =
-            [
-                .. _sessions
-                    .Values.Where(session => session.Connection == connection)
-                    .OrderBy(session => $"{session.GroupId} {session.MemberId}", StringComparer.Ordinal),
-            ];
+            orphans = SessionsOf(connection);
         }
         orphans.ForEach(session => End(session, mayStillWork: true));
     }
+
+    /// <summary>A gateway that hangs or is cut off holds up the acknowledgements of its client.</summary>
+    private void ExcuseIfSilent(Connection ofGateway)
+    {
+        try
+        {
+            if (ofGateway.Idle > GatewaySilenceMax)
+                SessionsOf(ofGateway).ForEach(Excuse);
+        }
+        catch (Exception e)
+        {
+            queues.Report("of a share session", e);
+        }
+    }
+
+    /// <summary>Sorted, because the order of hashes differs from run to run.</summary>
+    private List<ShareSession> SessionsOf(Connection connection) =>
+        [
+            .. _sessions
+                .Values.Where(session => session.Connection == connection)
+                .OrderBy(session => $"{session.GroupId} {session.MemberId}", StringComparer.Ordinal),
+        ];
 }
 
 /// <summary>The partitions that a member reads from this broker. Its connection runs one request of it at a time.</summary>

@@ -47,7 +47,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public required PeerAddress Local { get; init; }
 
-    public required PeerAddress Remote { get; init; }
+    public required PeerAddress Remote { get; set; }
 
     public IncomingFrame Incoming => _isWaitingForMemory ? default : new(_heldBytes, _receivedBytes);
 
@@ -66,6 +66,23 @@ internal sealed class TcpFrameChannel : IFrameChannel
     public PeerCertificate? Certificate { get; private set; }
 
     public void Restrict(FrameRestriction? restriction) => _restriction = restriction;
+
+    public async Task ReceiveProxyHeaderAsync()
+    {
+        // The bytes after the header may belong to TLS, so none is read ahead.
+        _receiver = new ReadAhead(_socket, bufferBytes: 1);
+        var header = new byte[ProxyHeader.BytesMax];
+        var length = 0;
+        while (ProxyHeader.MissingBytes(header.AsSpan(0, length)) is > 0 and var missing)
+        {
+            await FillAsync(header.AsMemory(length, missing), endAllowed: false);
+            length += missing;
+        }
+
+        _receiver = new ReadAhead(_socket);
+        if (ProxyHeader.ClientOf(header.AsSpan(0, length)) is { } client)
+            Remote = SocketNetwork.AddressOf(client);
+    }
 
     public async Task SecureAsync(TlsHandshake handshake)
     {
@@ -124,6 +141,11 @@ internal sealed class TcpFrameChannel : IFrameChannel
             throw new InvalidFrameException($"{Remote} speaks TLS: set security.protocol to SSL or SASL_SSL.");
         if (!_hasReceived && _header is [TlsTransport.HandshakeRecord, 3, ..])
             throw new InvalidFrameException("The client speaks TLS, but this listener does not.");
+        if (!_hasReceived && ProxyHeader.Begins(_header))
+            throw new InvalidFrameException(
+                "The peer sends a PROXY header. It must be in logcluster.proxy.protocol.sources, "
+                    + "and this listener in logcluster.proxy.protocol.listeners."
+            );
         var size = _framing.BodyBytesOf(_header);
         var sizeMax = Math.Min(_restriction?.BytesMax ?? int.MaxValue, _options.FrameBytesMax) - keptBytes;
         if (size < 0 || size > sizeMax)

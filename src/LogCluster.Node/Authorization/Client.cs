@@ -12,6 +12,9 @@ namespace LogCluster.Node.Authorization;
 /// <param name="Connection">The node mutes it while the client is above a quota.</param>
 public readonly record struct Client(Caller Caller, string? ClientId, string Request, Connection Connection)
 {
+    /// <summary>The request is a part of one whose bytes a gateway charges to the quotas.</summary>
+    public bool IsPaid { get; init; }
+
     /// <summary>The client as quotas see it.</summary>
     public QuotaEntity Entity => Sender.Entity;
 

@@ -30,6 +30,13 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
     /// <inheritdoc cref="ConnectionServer.ReviewLogins"/>
     public void ReviewLogins() => _server?.ReviewLogins();
 
+    /// <inheritdoc cref="ConnectionServer.TryLendPlace"/>
+    public IDisposable? TryLendPlace() => _server!.TryLendPlace();
+
+    /// <summary>Gives the connection of a gateway to its client. The caller has checked that the peer is a node.</summary>
+    public void Forward(Connection connection, ForwardedClient client) =>
+        _server!.Forward(connection, client, runtime.Budgets.FromGateways);
+
     private sealed class GuardedSessions(ISessionProtocol protocol, string clientId, FencingGate gate, ClientQuotas quotas)
         : ISessionProtocol
     {
@@ -86,8 +93,10 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
             // Before their logins all clients have the same name, and would pay for each other.
             if (quotas.IsEmpty || (protocol.PrecedesLogin(frame) && connection.Caller.Principal == Principal.Anonymous))
                 return null;
+            if (connection.Forwarded is { IsSplit: true })
+                return null;
             var (clientId, isProduce) = protocol.Peek(frame, connection);
-            return quotas.BeginRequest(new(connection.Caller, clientId, "a request", connection), isProduce);
+            return quotas.BeginRequest(new(connection.Origin, clientId, "a request", connection), isProduce);
         }
     }
 }

@@ -73,9 +73,11 @@ public sealed class ClientQuotas : IConnectionRates
     }
 
     /// <summary>Charges bytes that a client has written, and mutes its connection while it is above its quota.</summary>
-    public void ChargeProduced(in Client client, long bytes) => ChargeAndPause(client, QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
+    public void ChargeProduced(in Client client, long bytes) =>
+        ChargeAndPause(client, client.IsPaid ? null : QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
 
-    internal void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
+    /// <summary>The same for bytes that it has read.</summary>
+    public void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
 
     /// <summary>
     /// The most bytes for one response: a sample's worth, so that a consumer gets an even flow instead of a large response and a long
@@ -125,7 +127,8 @@ public sealed class ClientQuotas : IConnectionRates
     /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
     public bool HasFetchDebt(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
 
-    private Quota? FetchQuotaOf(in Client client) => Image.IsEmpty || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);
+    private Quota? FetchQuotaOf(in Client client) =>
+        Image.IsEmpty || client.IsPaid || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);
 
     /// <summary>Nodes send a bare number as their client id only to controllers, so here it is the id of a client.</summary>
     internal bool IsNode(in Client client) =>

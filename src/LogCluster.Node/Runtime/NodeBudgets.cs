@@ -70,6 +70,14 @@ public sealed record NodeBudgets(
     /// <summary>For groups, their members and their offsets. When it is used up, clients get no new groups.</summary>
     public required MemoryBudget Groups { get; init; }
 
+    /// <summary>
+    /// For requests that the gateways of other nodes forward. In the budget for clients, two gateways could each wait for the other.
+    /// </summary>
+    public required MemoryBudget FromGateways { get; init; }
+
+    /// <summary>For the responses of other nodes, until this node's gateway has joined them. When it runs low, fetches get less.</summary>
+    public required MemoryBudget GatewayParts { get; init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -79,6 +87,9 @@ public sealed record NodeBudgets(
             ControllerResponses,
             FromLeaders,
             InterBroker,
+            FromGateways,
+            GatewayParts,
+            GatewayParts.Spare!,
             Waiting,
             Queues,
             Exchanges,
@@ -114,6 +125,11 @@ public sealed record NodeBudgets(
             new MemoryBudget("exchanges", memoryBytes / 8)
         )
         {
+            FromGateways = new("requests from gateways", requestBytes / 4),
+            GatewayParts = new("responses to the gateway", responseBytes / 2)
+            {
+                Spare = new("small responses to the gateway", responseBytes / 16),
+            },
             AmqpPublishes = OfMessages("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
             AmqpBatches = new("AMQP batches", memoryBytes / 16) { Spare = new("small AMQP batches", memoryBytes / 64) },
             AmqpDeliveries = OfMessages("AMQP deliveries", responseBytes / 2),

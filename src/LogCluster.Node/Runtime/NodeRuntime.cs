@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Logging;
@@ -28,6 +29,9 @@ public sealed record NodeRuntime(
 
     /// <summary>Opens connections to the listener between brokers.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
+
+    /// <summary>The same, with the responses in this budget.</summary>
+    public IDialer ToBrokersWithin(MemoryBudget budget) => Authentication.ToBrokers.Over(Network.WithReceiveBudget(budget));
 
     /// <summary>Opens connections to the first listener of the controllers.</summary>
     public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());

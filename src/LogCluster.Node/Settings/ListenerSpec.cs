@@ -53,7 +53,8 @@ public sealed record ListenerSpec(string Name, PeerAddress Address)
         return specs;
     }
 
-    private static ListenerSpec? TryParse(string entry)
+    /// <summary>Reads one entry; null if it is invalid.</summary>
+    public static ListenerSpec? TryParse(string entry)
     {
         var scheme = entry.IndexOf("://", StringComparison.Ordinal);
         var colon = entry.LastIndexOf(':');

@@ -38,6 +38,8 @@ public sealed record NodeSettings(
     /// <summary>The addresses for AMQP clients. Each has the name, and so the TLS and the users, of one of the listeners.</summary>
     public IReadOnlyList<ListenerSpec> AmqpListeners { get; private init; } = [];
 
+    public GatewaySettings Gateway { get; private init; } = GatewaySettings.None;
+
     /// <summary><c>logcluster.journal.bytes.max</c></summary>
     public long JournalBytesMax { get; private init; }
 
@@ -207,7 +209,9 @@ public sealed record NodeSettings(
             Bucket = isBroker ? BucketSettings.From(config, baseDirectory) : null,
             BaseDirectory = baseDirectory,
         };
-        return ListenerRules.FaultOf(settings, config) is { } misfit ? throw new BrokerConfigurationException(misfit) : settings;
+        if (ListenerRules.FaultOf(settings, config) is { } misfit)
+            throw new BrokerConfigurationException(misfit);
+        return isBroker ? settings with { Gateway = GatewaySettings.From(config, settings) } : settings;
     }
 
     private static IReadOnlyList<ListenerSpec> ParseAmqpListeners(NodeConfig config, List<ListenerSpec> listeners)

@@ -75,6 +75,8 @@ internal static class MessageEmitter
             code.Line();
             code.Line($"ApiKey IRequest.ApiKey => ApiKey.{api};");
             code.Line();
+            code.Line($"public {message.Name} ShallowCopy() => ({message.Name})MemberwiseClone();");
+            code.Line();
         }
         else if (message.Kind == MessageKind.Metadata)
         {

@@ -163,6 +163,10 @@ public sealed class KeyEffectTests
         ),
         ("LogCluster.Broker.Tests/Effects/TuningKeyTests.cs", ["group.consumer.regex.refresh.interval.ms"]),
         ("LogCluster.Interop.Tests/Monitoring/GroupIncidentTests.cs", ["logcluster.diagnosis.window.ms", "consumption.expected.delay.ms"]),
+        (
+            "LogCluster.Broker.Tests/Gateways/GatewayIdentityTests.cs",
+            ["logcluster.gateway.listeners", "logcluster.proxy.protocol.listeners", "logcluster.proxy.protocol.sources"]
+        ),
         ("LogCluster.Cli.Tests/Live/BacklogTests.cs", ["consumption.held"]),
         (
             "LogCluster.Broker.Tests/Exchanges/ExchangeTests.cs",

@@ -10,6 +10,14 @@ public static class ClusterNodes
     public const string BrokerRole = "broker";
     public const int BrokerPort = SimulatedBroker.Port;
     public const int ControllerPort = 9093;
+    public const int GatewayPort = 9095;
+
+    /// <summary>With these settings, each broker also has a gateway on <see cref="GatewayPort"/>.</summary>
+    public static (string Key, string Value)[] WithGateway =>
+        [
+            ("logcluster.gateway.listeners", "ONE"),
+            ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,ONE:PLAINTEXT"),
+        ];
 
     public static string NameOf(int id) => $"node{id}";
 
@@ -25,6 +33,8 @@ public static class ClusterNodes
         List<string> listeners = [];
         if (roles.Contains(BrokerRole, StringComparison.Ordinal))
             listeners.Add($"PLAINTEXT://{NameOf(id)}:{BrokerPort}");
+        if (listeners.Count > 0 && settings.Contains(WithGateway[0]))
+            listeners.Add($"ONE://{NameOf(id)}:{GatewayPort}");
         if (IsController(roles))
             listeners.Add($"CONTROLLER://{NameOf(id)}:{ControllerPort}");
         return NodeConfig.Of([

@@ -1,0 +1,166 @@
+using System.Globalization;
+using LogCluster.Core;
+using LogCluster.KafkaApi.Cluster;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>The requests about brokers themselves: lists that all of them give together, and the settings of one.</summary>
+internal static class BrokerRoutes
+{
+    private static readonly string GatewayName = GatewaySettings.BrokerId.ToString(CultureInfo.InvariantCulture);
+    private static readonly Fault Lost = new(ErrorCode.BrokerNotAvailable, "The gateway cannot reach this broker.");
+    private static readonly Fault NoSingleBroker = new(
+        ErrorCode.InvalidRequest,
+        "This id stands for the whole cluster. Change the default of all brokers, or a single one with logctl."
+    );
+
+    public static IEnumerable<Route> All =>
+        [
+            Route.Of<ListGroupsRequest, ListGroupsResponse>(ListGroupsAsync),
+            Route.Of<ListTransactionsRequest, ListTransactionsResponse>(ListTransactionsAsync),
+            Route.Of<DescribeLogDirsRequest, DescribeLogDirsResponse>(DescribeDirectoriesAsync),
+            Route.Of<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>(RefuseMovesAsync),
+            Route.Of<DescribeConfigsRequest, DescribeConfigsResponse>(DescribeConfigsAsync),
+            Route.Of<AlterConfigsRequest, AlterConfigsResponse>(ReplaceConfigsAsync),
+            Route.Of<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>(ChangeConfigsAsync),
+        ];
+
+    private static List<NodeId> Unfenced(MetadataImage image, NodeId self) =>
+        [.. image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id).DefaultIfEmpty(self)];
+
+    private static async Task<ListGroupsResponse?> ListGroupsAsync(SplitCall<ListGroupsRequest, ListGroupsResponse> call)
+    {
+        var parts = Unfenced(call.Image, call.Node.Self).ConvertAll(call.PartFor);
+        var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
+        var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Groups);
+        response.Groups = [.. response.Groups.DistinctBy(one => one.GroupId, StringComparer.Ordinal)];
+        return response;
+    }
+
+    private static async Task<ListTransactionsResponse?> ListTransactionsAsync(
+        SplitCall<ListTransactionsRequest, ListTransactionsResponse> call
+    )
+    {
+        var parts = Unfenced(call.Image, call.Node.Self).ConvertAll(call.PartFor);
+        var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
+        var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.TransactionStates);
+        response.TransactionStates = [.. response.TransactionStates.DistinctBy(one => one.TransactionalId, StringComparer.Ordinal)];
+        return response;
+    }
+
+    /// <summary>Clients keep directories by their paths, which brokers have in common. So each path begins with its broker's id.</summary>
+    private static async Task<DescribeLogDirsResponse?> DescribeDirectoriesAsync(
+        SplitCall<DescribeLogDirsRequest, DescribeLogDirsResponse> call
+    )
+    {
+        var brokers = Unfenced(call.Image, call.Node.Self);
+        var responses = await call.GatherAsync(brokers.ConvertAll(call.PartFor), _ =>
+            new() { Results = [new() { ErrorCode = Lost.Code }] }
+        );
+        foreach (var (broker, response) in brokers.Zip(responses))
+            response.Results.ForEach(directory => directory.LogDir = $"{broker}:{directory.LogDir}");
+        return responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Results);
+    }
+
+    /// <summary>The request names no broker, and must not move the replicas of whichever one the balancer has chosen.</summary>
+    private static Task<AlterReplicaLogDirsResponse?> RefuseMovesAsync(
+        SplitCall<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse> call
+    ) => Task.FromResult<AlterReplicaLogDirsResponse?>(AlterReplicaLogDirsHandler.Respond(call.Request, (_, _) => NoSingleBroker.Code));
+
+    private static bool IsOfBroker(sbyte type) => type is ConfigResource.BrokerType or ConfigResource.BrokerLoggerType;
+
+    private static bool IsOfGateway(sbyte type, string name) => IsOfBroker(type) && name == GatewayName;
+
+    /// <summary>The broker that alone knows a resource; null if any will do, or if there is no such broker.</summary>
+    private static NodeId? OwnerOf(sbyte type, string name, MetadataImage image) =>
+        IsOfBroker(type) && int.TryParse(name, CultureInfo.InvariantCulture, out var id) && image.Brokers.ContainsKey(new(id))
+            ? new NodeId(id)
+            : null;
+
+    /// <summary>The one broker has the settings of this node. Kafka Streams and many tools read defaults there.</summary>
+    private static async Task<DescribeConfigsResponse?> DescribeConfigsAsync(
+        SplitCall<DescribeConfigsRequest, DescribeConfigsResponse> call
+    )
+    {
+        var resources = call.Request.Resources.ToLookup(one => IsOfGateway(one.ResourceType, one.ResourceName));
+        call.Request.Resources = [.. resources[false]];
+        var placed = resources[false].Select(one => (OwnerOf(one.ResourceType, one.ResourceName, call.Image) ?? call.Node.Self, one));
+        var responses = await call.GatherAsync(call.Split(placed, (part, own) => part.Resources = own), part => new()
+            {
+                Results = part.Resources.ConvertAll(one => new DescribeConfigsResponse.DescribeConfigsResult
+                {
+                    ResourceType = one.ResourceType,
+                    ResourceName = one.ResourceName,
+                    ErrorCode = Lost.Code,
+                    ErrorMessage = Lost.Message,
+                }),
+            });
+        if (resources.Contains(true))
+        {
+            call.Request.Resources = [.. resources[true]];
+            call.Request.Resources.ForEach(one => one.ResourceName = $"{call.Node.Self}");
+            responses.Add((await call.ServeHereAsync(call.Request))!);
+            responses[^1].Results.ForEach(one => one.ResourceName = GatewayName);
+        }
+
+        return responses.Join(one => one.Results);
+    }
+
+    private static async Task<AlterConfigsResponse?> ReplaceConfigsAsync(SplitCall<AlterConfigsRequest, AlterConfigsResponse> call)
+    {
+        var resources = call.Request.Resources.ToLookup(one => IsOfGateway(one.ResourceType, one.ResourceName));
+        call.Request.Resources = [.. resources[false]];
+        var placed = resources[false].Select(one => (OwnerOf(one.ResourceType, one.ResourceName, call.Image) ?? call.Node.Self, one));
+        var responses = await call.GatherAsync(call.Split(placed, (part, own) => part.Resources = own), part => Fail(part.Resources, Lost));
+        responses.Add(Fail(resources[true], NoSingleBroker));
+        return responses.Join(one => one.Responses);
+
+        static AlterConfigsResponse Fail(IEnumerable<AlterConfigsRequest.AlterConfigsResource> resources, Fault fault) =>
+            new()
+            {
+                Responses =
+                [
+                    .. resources.Select(one => new AlterConfigsResponse.AlterConfigsResourceResponse
+                    {
+                        ResourceType = one.ResourceType,
+                        ResourceName = one.ResourceName,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }),
+                ],
+            };
+    }
+
+    private static async Task<IncrementalAlterConfigsResponse?> ChangeConfigsAsync(
+        SplitCall<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse> call
+    )
+    {
+        var resources = call.Request.Resources.ToLookup(one => IsOfGateway(one.ResourceType, one.ResourceName));
+        call.Request.Resources = [.. resources[false]];
+        var placed = resources[false].Select(one => (OwnerOf(one.ResourceType, one.ResourceName, call.Image) ?? call.Node.Self, one));
+        var responses = await call.GatherAsync(call.Split(placed, (part, own) => part.Resources = own), part => Fail(part.Resources, Lost));
+        responses.Add(Fail(resources[true], NoSingleBroker));
+        return responses.Join(one => one.Responses);
+
+        static IncrementalAlterConfigsResponse Fail(
+            IEnumerable<IncrementalAlterConfigsRequest.AlterConfigsResource> resources,
+            Fault fault
+        ) =>
+            new()
+            {
+                Responses =
+                [
+                    .. resources.Select(one => new IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
+                    {
+                        ResourceType = one.ResourceType,
+                        ResourceName = one.ResourceName,
+                        ErrorCode = fault.Code,
+                        ErrorMessage = fault.Message,
+                    }),
+                ],
+            };
+    }
+}

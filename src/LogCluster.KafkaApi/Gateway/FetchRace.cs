@@ -1,0 +1,137 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// Runs the parts of one fetch, of either kind. All brokers wait. When the first responds, the others are hurried, and respond with what
+/// they have. So no record waits for an idle broker, and nothing is kept for the next fetch. Belongs to its request.
+/// </summary>
+internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TResponse> call)
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>
+{
+    /// <summary>The records of other brokers pass through memory, so one response has no more.</summary>
+    private const int ResponseBytesMax = 16 << 20;
+
+    /// <summary>A fetch asks for only this part of its user's free memory, because others ask at the same time.</summary>
+    private const int RoomParts = 8;
+
+    /// <summary>A fetch that cannot wait as it should still pauses, or its client would spin.</summary>
+    private const int PauseMs = 100;
+
+    /// <summary>How long a hurried broker may take. A slow one gets twice its last time, or its records would never arrive.</summary>
+    private const int GraceMs = 1_000;
+
+    private readonly OffsetMonitor _events = new(call.Node.Time);
+    private readonly CancellationTokenSource _hurry = call.Context.Relay.Hurry!;
+
+    private TimeProvider Time => call.Node.Time;
+
+    private MemoryBudget Budget => call.Node.Runtime.Budgets.GatewayParts.ShareOf(call.Context.Caller.Principal);
+
+    /// <summary>Lowers the client's limit of bytes to what its quota and the memory allow.</summary>
+    public int LimitBytes(int wantedBytes)
+    {
+        var roomBytes = Math.Min(ResponseBytesMax, Math.Min(Budget.FreeBytes, call.Context.Connection.ResponseRoomBytes) / RoomParts);
+        return Math.Clamp(wantedBytes, 0, Math.Min((int)roomBytes, call.Node.Quotas.FetchBytesMax(call.Payer)));
+    }
+
+    /// <summary>Sets the responses of the parts. It fails only if this node's own part does.</summary>
+    /// <param name="endsWait">Whether the client should get this response at once.</param>
+    /// <param name="mayDropLate">False where a response holds locks on records, so that it must be awaited.</param>
+    public async Task RunAsync(
+        List<Part<TRequest, TResponse>> parts,
+        int waitMs,
+        Func<TRequest, TResponse, bool> endsWait,
+        bool mayDropLate
+    )
+    {
+        var wait = TimeSpan.FromMilliseconds(Math.Clamp(waitMs, 0, call.Context.TryBudgetWait() ? int.MaxValue : PauseMs));
+        // This node comes last, because its handler gives back the frame.
+        var runs = parts
+            .Where(part => part.Link is not { LateFetch.IsCompleted: false })
+            .OrderBy(part => part.Link is null)
+            .Select(part => (Part: part, Response: RunAsync(part, endsWait)))
+            .ToList();
+        call.Context.ReleaseRequest();
+        runs.ForEach(run => _ = SignalAfterAsync(run.Response));
+        using var wake = _hurry.Token.Register(Signal);
+        await UntilAsync(() => _hurry.IsCancellationRequested || runs.TrueForAll(run => run.Response.IsCompleted), wait);
+
+        _hurry.Cancel();
+        var hurriedAt = Time.GetTimestamp();
+        foreach (var (part, _) in runs.Where(run => !run.Response.IsCompleted))
+            part.Link?.Hurry();
+        foreach (var (part, response) in runs)
+        {
+            if (part.Link is not { } link || await AwaitAsync(link, response, hurriedAt, mayDropLate))
+                part.Response = await response;
+        }
+
+        if (parts.TrueForAll(part => part.Response is null))
+            await Task.Delay(TimeSpan.FromMilliseconds(Math.Clamp(waitMs, 0, PauseMs)), Time);
+    }
+
+    private async Task<TResponse?> RunAsync(Part<TRequest, TResponse> part, Func<TRequest, TResponse, bool> endsWait)
+    {
+        var response = part.Link is null ? await call.ServeHereAsync(part.Request) : (await await call.ForwardAsync(part))?.Body;
+        if (response is not null && endsWait(part.Request, response))
+            _hurry.Cancel();
+        return response;
+    }
+
+    /// <summary>Returns false for a response that is left behind.</summary>
+    private async ValueTask<bool> AwaitAsync(NodeLink link, Task response, long hurriedAt, bool mayDropLate)
+    {
+        var grace = TimeSpan.FromMilliseconds(GraceMs);
+        await UntilAsync(() => response.IsCompleted, grace + (2 * link.FetchDelay) - Time.GetElapsedTime(hurriedAt));
+        var measured = MeasureAsync();
+        if (mayDropLate && !response.IsCompleted)
+        {
+            link.LateFetch = measured;
+            return false;
+        }
+
+        while (!response.IsCompleted)
+        {
+            await UntilAsync(() => response.IsCompleted, grace);
+            // Fetches that each hold some responses, and wait for memory for the others, would wait for each other.
+            if (!response.IsCompleted && Budget.IsExhausted)
+                link.Dispose();
+        }
+
+        return true;
+
+        async Task MeasureAsync()
+        {
+            await response;
+            link.FetchDelay = Time.GetElapsedTime(hurriedAt);
+        }
+    }
+
+    private async ValueTask UntilAsync(Func<bool> isOver, TimeSpan timeout)
+    {
+        var startedAt = Time.GetTimestamp();
+        while (_events.Current is var seen && !isOver() && timeout - Time.GetElapsedTime(startedAt) is { Ticks: > 0 } left)
+        {
+            if (await _events.WaitForAsync(seen + 1, left) == WaitOutcome.TimedOut)
+                return;
+        }
+    }
+
+    private async Task SignalAfterAsync(Task response)
+    {
+        try
+        {
+            await response;
+        }
+        finally
+        {
+            Signal();
+        }
+    }
+
+    private void Signal() => _events.Advance(_events.Current + 1);
+}

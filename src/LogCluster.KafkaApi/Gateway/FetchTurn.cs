@@ -1,0 +1,65 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Networking;
+using LogCluster.Node.Quotas;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// Starts the split requests of one connection. While a fetch waits, the connection goes on reading, and so notices a signal or its end.
+/// The next request ends that wait, and starts after the fetch. Used by the receiving loop; <see cref="Hurry"/> from any thread.
+/// </summary>
+#pragma warning disable CA1001 // A source without a timer holds nothing to release.
+internal sealed class FetchTurn(GatewayNode node, Connection connection, IRequestRouter? router)
+#pragma warning restore CA1001
+{
+    /// <summary>How long a fetch still waits when the next one has arrived. Two that ended each other at once would spin.</summary>
+    private static readonly TimeSpan OverlapMax = TimeSpan.FromMilliseconds(500);
+
+    private volatile CancellationTokenSource? _hurry;
+    private Task _fetch = Task.CompletedTask;
+
+    /// <summary>The waiting fetch, if there is one, responds with what it has.</summary>
+    public void Hurry() => _hurry?.Cancel();
+
+    public RequestRun Start(PooledBuffer frame, RequestUsage? usage)
+    {
+        if (_fetch.IsCompleted)
+            return StartNow(frame, usage);
+        var started = StartLaterAsync(frame, usage);
+        return new(OrderedAsync(started), ResponseAsync(started));
+
+        static async ValueTask OrderedAsync(Task<RequestRun> run) => await (await run).Ordered;
+
+        static async ValueTask<WireWriter?> ResponseAsync(Task<RequestRun> run) => await (await run).Response;
+    }
+
+    private static bool IsFetch(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.Fetch or (byte)ApiKey.ShareFetch, ..];
+
+    private RequestRun StartNow(PooledBuffer frame, RequestUsage? usage)
+    {
+        var hurry = _hurry = IsFetch(frame) ? new() : null;
+        var run = node.Table.Start(frame, connection, connection.Origin, usage, new(router, IsSplit: true, hurry));
+        if (hurry is null)
+            return run;
+        _fetch = ApiTable.EndOf(run.Response).AsTask();
+        return run with { Ordered = default };
+    }
+
+    private async Task<RequestRun> StartLaterAsync(PooledBuffer frame, RequestUsage? usage)
+    {
+        if (!IsFetch(frame))
+            Hurry();
+        using (node.Time.CreateTimer(_ => Hurry(), null, OverlapMax, Timeout.InfiniteTimeSpan))
+            await _fetch;
+        // The fetch may have used up a quota.
+        if (connection.Mute.IsOn)
+            await connection.Mute.WaitAsync(connection);
+        var startedAt = node.Time.GetTimestamp();
+        var run = StartNow(frame, usage);
+        usage?.Charge(node.Time.GetElapsedTime(startedAt));
+        return run;
+    }
+}

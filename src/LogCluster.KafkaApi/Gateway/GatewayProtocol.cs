@@ -1,0 +1,92 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Networking;
+using LogCluster.Node.Clients;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// Sorts the connections of a broker. One to a gateway listener gets a <see cref="GatewayClient"/>, and one from another node's gateway a
+/// <see cref="ForwardedConnection"/>. All others go straight to the table. Thread-safe.
+/// </summary>
+public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
+{
+    private readonly ApiTable _table = node.Table;
+
+    /// <summary>The APIs for which a gateway knows the way. It closes the connection of a client that sends another.</summary>
+    public static IEnumerable<ApiKey> RoutedApis => RouteTable.Keys;
+
+    public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection) => _table.Peek(frame, connection);
+
+    public bool IsFromNode(PooledBuffer frame, Connection connection) =>
+        !node.Settings.Gateway.Includes(connection.Listener) && _table.IsFromNode(frame, connection);
+
+    public bool PrecedesLogin(PooledBuffer frame) => _table.PrecedesLogin(frame);
+
+    public bool OutlastsClose(PooledBuffer frame) => _table.OutlastsClose(frame);
+
+    public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, usage: null);
+
+    public RequestRun Start(PooledBuffer frame, Connection connection, RequestUsage? usage)
+    {
+        if (connection.ProtocolState is null && node.Settings.Gateway.Includes(connection.Listener))
+            connection.ProtocolState = new GatewayClient(node, connection);
+        var versions = ReadApiVersions(frame);
+        if (versions is { Request.Forwards: { } client, Header: var header })
+        {
+            frame.Dispose();
+            return new(default, new(ForwardedConnection.Greet(node, connection, header, client)));
+        }
+
+        return connection.ProtocolState switch
+        {
+            GatewayClient gateway => gateway.Start(frame, versions?.Request, usage),
+            ForwardedConnection forwarded => forwarded.Start(frame, versions?.Request, usage),
+            _ => _table.Start(frame, connection, usage),
+        };
+    }
+
+    /// <summary>Null for another API, and for a request that the table will refuse.</summary>
+    private (RequestHeader Header, ApiVersionsRequest Request)? ReadApiVersions(PooledBuffer frame)
+    {
+        if (frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
+            return null;
+        var reader = new WireReader(frame.Memory) { EntriesMax = _table.EntriesMax };
+        var header = RequestHeader.Read(ref reader);
+        if (reader.Failed || !ApiVersions.Get(ApiKey.ApiVersions).Supports(header.RequestApiVersion))
+            return null;
+        var request = ApiVersionsRequest.Read(ref reader, header.RequestApiVersion);
+        return reader.Failed ? null : (header, request);
+    }
+}
+
+/// <summary>The parts of a node that its gateway uses. Thread-safe.</summary>
+public sealed record GatewayNode(
+    ApiTable Table,
+    NodeRuntime Runtime,
+    NodeSettings Settings,
+    string ClusterId,
+    MetadataCache Metadata,
+    AdvertisedListeners Advertised,
+    ClientListeners Listeners,
+    ClientQuotas Quotas,
+    FencingGate Gate
+)
+{
+    internal NodeId Self => Settings.Self;
+
+    internal TimeProvider Time => Runtime.Time;
+
+    internal ILogger Log => Runtime.Logging.Of(LogArea.Network);
+
+    internal void Report(Exception failure) => Runtime.Failures.Report(FailureDomain.Request, "through the gateway", failure);
+}

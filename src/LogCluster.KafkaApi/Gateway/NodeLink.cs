@@ -1,0 +1,184 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// The connection of one client of the gateway to one other broker. It keeps the order of the calls, never repeats a request, and never
+/// connects again. Requests have no timeout here: <see cref="ClientLinks"/> disposes a link that hangs. Thread-safe.
+/// </summary>
+internal sealed partial class NodeLink : IDisposable
+{
+    /// <summary>The first version of ApiVersions with tagged fields.</summary>
+    private const short SignalVersion = 3;
+
+    private static readonly TimeSpan ConnectTimeMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan FarewellTimeMax = TimeSpan.FromSeconds(1);
+
+    private readonly GatewayNode _node;
+    private readonly BrokerImage? _broker;
+    private readonly AsyncLock _order = new();
+    private readonly CancellationTokenSource _ended = new();
+    private readonly TaskCompletionSource<BrokerClient?> _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile BrokerClient? _connection;
+
+    /// <param name="client">Null makes a link that is broken from its start.</param>
+    public NodeLink(GatewayNode node, NodeId broker, ForwardedClient? client)
+    {
+        _node = node;
+        _broker = node.Metadata.Current.Brokers.GetValueOrDefault(broker);
+        CreatedAt = node.Time.GetTimestamp();
+        RunAsync(client).OnFailure(node.Report);
+    }
+
+    public long CreatedAt { get; }
+
+    public bool IsBroken => _ended.IsCancellationRequested || _connection is { IsBroken: true };
+
+    /// <summary>The broker has accepted the client, even if the link has broken since.</summary>
+    public bool WasOpened => _connection is not null;
+
+    /// <summary>The broker is fenced, or has started again.</summary>
+    public bool IsOutdated =>
+        _broker is null
+        || _node.Metadata.Current.Brokers.GetValueOrDefault(_broker.Id) is not { IsFenced: false } now
+        || now.Epoch != _broker.Epoch;
+
+    /// <summary>A fetch whose response came too late for its client. The link gets no other until it has ended.</summary>
+    public Task LateFetch { get; set; } = Task.CompletedTask;
+
+    /// <summary>How long the broker took for the last fetch that was hurried.</summary>
+    public TimeSpan FetchDelay { get; set; }
+
+    /// <summary>
+    /// Completes when the request's bytes are no longer needed, with the wait for the response. That gives null if the link breaks, or
+    /// no response is expected.
+    /// </summary>
+    public async Task<Task<BrokerResponse<TResponse>?>> SendAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short version,
+        string? clientId,
+        bool expectsResponse
+    )
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>
+    {
+        Task<BrokerResponse<TResponse>>? pending = null;
+        try
+        {
+            using var turn = await _order.AcquireAsync();
+            if (await _opened.Task is { } connection)
+                pending = await connection.ForwardAsync(request, version, clientId ?? "", expectsResponse);
+        }
+        catch (IOException)
+        {
+            // The missing response tells the caller.
+        }
+
+        return ReceiveAsync(pending);
+
+        static async Task<BrokerResponse<TResponse>?> ReceiveAsync(Task<BrokerResponse<TResponse>>? response)
+        {
+            try
+            {
+                return response is null ? null : await response;
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+        }
+    }
+
+    /// <summary>Has the broker respond to its waiting fetch now. Without one, this is only a sign of life.</summary>
+    public void Hurry() => SignalAsync(new()).OnFailure(_node.Report);
+
+    /// <summary>Ends the link, and tells the broker that no node is to blame. Deliveries of its queues then count as attempts.</summary>
+    public async Task LeaveAsync()
+    {
+        using (_node.Time.CreateTimer(_ => Dispose(), null, FarewellTimeMax, Timeout.InfiniteTimeSpan))
+            await SignalAsync(new() { HasClientLeft = true });
+        Dispose();
+    }
+
+    public void Dispose() => _ended.Cancel();
+
+    private async Task SignalAsync(ApiVersionsRequest signal) =>
+        await await SendAsync(signal, SignalVersion, clientId: null, expectsResponse: false);
+
+    private async Task RunAsync(ForwardedClient? client)
+    {
+        try
+        {
+            var endpoint = _broker?.Endpoints.FirstOrDefault(one => one.Listener == _node.Settings.InterBrokerListener);
+            if (client is null || endpoint is null || IsOutdated)
+                return;
+            using var place = _node.Listeners.TryLendPlace();
+            if (place is null)
+                LogGatewayRefused(_node.Log, _broker!.Id, "this node has reached its limit of connections");
+            else
+                await StayConnectedAsync(new(endpoint.Host, endpoint.Port), client);
+        }
+        catch (IOException)
+        {
+            // The client gets retriable errors, and ClientLinks reports a trouble that lasts.
+        }
+        finally
+        {
+            Dispose();
+            _opened.TrySetResult(null);
+        }
+    }
+
+    private async Task StayConnectedAsync(PeerAddress address, ForwardedClient client)
+    {
+        var runtime = _node.Runtime;
+        var dialer = runtime.ToBrokersWithin(runtime.Budgets.GatewayParts.ShareOf(client.Caller.Principal));
+        // This id is none of a node: links must not take the places that are reserved for replication.
+        using var connection = await BrokerClient.ConnectAsync(dialer, address, "gateway", _node.Time, ConnectTimeMax, _ended.Token);
+        using var end = _ended.Token.Register(connection.Dispose);
+        var greeting = NodeSoftware.NewRequest();
+        greeting.Forwards = new()
+        {
+            Caller = $"{client.Caller}",
+            IsTokenAuthenticated = client.Caller.IsTokenAuthenticated,
+            IsSplit = client.IsSplit,
+            ClusterId = _node.ClusterId,
+            NodeId = _broker!.Id.Value,
+        };
+        using (var response = await connection.SendAsync(greeting, SignalVersion, ConnectTimeMax))
+        {
+            // A broker that has skipped the field would serve the client with the rights of this node.
+            if (!response.Body.TookClient)
+            {
+                LogGatewayRefused(_node.Log, _broker.Id, ReasonOf(response.Body.ErrorCode));
+                return;
+            }
+        }
+
+        _connection = connection;
+        _opened.SetResult(connection);
+        await connection.Closed;
+    }
+
+    private static string ReasonOf(ErrorCode refusal) =>
+        refusal switch
+        {
+            ErrorCode.None => "it runs Kafka or an older LogCluster",
+            ErrorCode.ClusterAuthorizationFailed => "this node lacks CLUSTER_ACTION, or the two have different listeners between brokers",
+            ErrorCode.RebootstrapRequired => "another node responds at its address",
+            _ => $"it responds with {refusal}",
+        };
+
+    [LoggerMessage(
+        EventId = EventIds.GatewayRefused,
+        Level = LogLevel.Warning,
+        Message = "The gateway cannot forward requests to broker {Broker}: {Reason}"
+    )]
+    private static partial void LogGatewayRefused(ILogger logger, NodeId broker, string reason);
+}

@@ -1,0 +1,78 @@
+using System.Collections.Frozen;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>Says for each API of a broker which nodes serve it behind a gateway. Immutable.</summary>
+internal static class RouteTable
+{
+    /// <summary>Any broker serves these from its metadata, or forwards them to the controller.</summary>
+    private static readonly ApiKey[] OfAnyBroker =
+    [
+        ApiKey.AddRaftVoter,
+        ApiKey.AlterClientQuotas,
+        ApiKey.AlterPartitionReassignments,
+        ApiKey.AlterUserScramCredentials,
+        ApiKey.ApiVersions,
+        ApiKey.CreateAcls,
+        ApiKey.CreateDelegationToken,
+        ApiKey.CreatePartitions,
+        ApiKey.CreateTopics,
+        ApiKey.DeleteAcls,
+        ApiKey.DeleteTopics,
+        ApiKey.DescribeAcls,
+        ApiKey.DescribeClientQuotas,
+        ApiKey.DescribeCluster,
+        ApiKey.DescribeDelegationToken,
+        ApiKey.DescribeQuorum,
+        ApiKey.DescribeTopicPartitions,
+        ApiKey.DescribeUserScramCredentials,
+        ApiKey.ElectLeaders,
+        ApiKey.ExpireDelegationToken,
+        ApiKey.FindCoordinator,
+        ApiKey.ListConfigResources,
+        ApiKey.ListPartitionReassignments,
+        ApiKey.Metadata,
+        ApiKey.RemoveRaftVoter,
+        ApiKey.RenewDelegationToken,
+        ApiKey.SaslAuthenticate,
+        ApiKey.SaslHandshake,
+        ApiKey.UnregisterBroker,
+        ApiKey.UnregisterController,
+        ApiKey.UpdateFeatures,
+    ];
+
+    /// <summary>Only nodes send these, and never to a gateway. They stay here, too.</summary>
+    private static readonly ApiKey[] OfNodes =
+    [
+        ApiKey.DeleteShareGroupState,
+        ApiKey.InitializeShareGroupState,
+        ApiKey.ReadShareGroupState,
+        ApiKey.ReadShareGroupStateSummary,
+        ApiKey.WriteShareGroupState,
+    ];
+
+    private static readonly FrozenDictionary<ApiKey, Route> Routes = OfAnyBroker
+        .Concat(OfNodes)
+        .Select(key => new Route(key, Run: null))
+        .Concat([.. LeaderRoutes.All, .. CoordinatorRoutes.All, .. BrokerRoutes.All])
+        .ToFrozenDictionary(route => route.Key);
+
+    public static IEnumerable<ApiKey> Keys => Routes.Keys;
+
+    public static Task<TResponse?> RunAsync<TRequest, TResponse>(SplitCall<TRequest, TResponse> call)
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse> =>
+        Routes[TRequest.Key].Run is { } run
+            ? ((Func<SplitCall<TRequest, TResponse>, Task<TResponse?>>)run)(call)
+            : call.ServeHereAsync(call.Request);
+}
+
+/// <summary>The way of one API.</summary>
+/// <param name="Run">Null if the gateway's own node serves it.</param>
+internal sealed record Route(ApiKey Key, Delegate? Run)
+{
+    public static Route Of<TRequest, TResponse>(Func<SplitCall<TRequest, TResponse>, Task<TResponse?>> run)
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse> => new(TRequest.Key, run);
+}

@@ -1,0 +1,180 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// One request on its way through the gateway. It places all parts by one image of the metadata. A part without a known leader stays here,
+/// where the handler checks the rights and knows the error. The call owns the frames of the responses until it is disposed.
+/// </summary>
+internal sealed class SplitCall<TRequest, TResponse>(
+    GatewayClient gateway,
+    ApiHandler<TRequest, TResponse> handler,
+    TRequest request,
+    RequestContext context
+) : IDisposable
+    where TRequest : class, IRequest<TRequest, TResponse>
+    where TResponse : class, IMessage<TResponse>
+{
+    private readonly List<Task<BrokerResponse<TResponse>?>> _responses = [];
+
+    public GatewayClient Gateway => gateway;
+
+    public GatewayNode Node => gateway.Node;
+
+    public TRequest Request => request;
+
+    public RequestContext Context => context;
+
+    public MetadataImage Image { get; } = gateway.Node.Metadata.Current;
+
+    /// <summary>The client as the quotas for the whole request see it.</summary>
+    public Client Payer => context.Client with { IsPaid = false };
+
+    public TopicImage? FindTopic(string name, Uuid id) => id.IsZero ? Image.FindTopic(name) : Image.FindTopic(id);
+
+    public NodeId LeaderOf(TopicImage? topic, int index) =>
+        topic is not null && topic.Partitions.TryGetValue(index, out var placed) && Image.LeaderForClients(placed) != NodeId.None
+            ? placed.Leader
+            : Node.Self;
+
+    public NodeId CoordinatorOf(InternalTopic kind, string? key) =>
+        key is not null && Image.FindTopic(kind.Name) is { } topic
+            ? LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
+            : Node.Self;
+
+    /// <summary>A part with its own copy of the request, in which the caller replaces what differs.</summary>
+    public Part<TRequest, TResponse> PartFor(NodeId broker) =>
+        new(broker == Node.Self ? null : gateway.Links.To(broker), request.ShallowCopy());
+
+    /// <summary>One part for each broker that has entries. A request without any stays here.</summary>
+    public List<Part<TRequest, TResponse>> Split<TEntry>(
+        IEnumerable<(NodeId Broker, TEntry Entry)> entries,
+        Action<TRequest, List<TEntry>> set
+    )
+    {
+        var parts = new List<Part<TRequest, TResponse>>();
+        foreach (var ofBroker in entries.GroupBy(one => one.Broker, one => one.Entry))
+        {
+            parts.Add(PartFor(ofBroker.Key));
+            set(parts[^1].Request, [.. ofBroker]);
+        }
+
+        return parts.Count > 0 ? parts : [PartFor(Node.Self)];
+    }
+
+    /// <summary>Sorts the partitions of a topic by their leaders, and makes an entry for each leader.</summary>
+    public IEnumerable<(NodeId Broker, TEntry Entry)> ByLeader<TPartition, TEntry>(
+        TopicImage? topic,
+        List<TPartition> partitions,
+        Func<TPartition, int> indexOf,
+        Func<List<TPartition>, TEntry> entryOf
+    ) => partitions.GroupBy(one => LeaderOf(topic, indexOf(one))).Select(led => (led.Key, entryOf([.. led])));
+
+    public Task<TResponse?> ServeHereAsync(TRequest part) => handler.ServeAsync(part, context).AsTask();
+
+    /// <summary>Completes when the part has left, with the wait for its response. That gives null if the link breaks.</summary>
+    public Task<Task<BrokerResponse<TResponse>?>> ForwardAsync(Part<TRequest, TResponse> part)
+    {
+        var sending = part.Link!.SendAsync(part.Request, context.Version, context.ClientId, request is not ProduceRequest { Acks: 0 });
+        _responses.Add(ResponseAsync());
+        return sending;
+
+        async Task<BrokerResponse<TResponse>?> ResponseAsync() => await await sending;
+    }
+
+    /// <summary>Runs the parts side by side, and sets their responses. The next request may start when all have left.</summary>
+    public async Task SendAsync(List<Part<TRequest, TResponse>> parts)
+    {
+        var ordered = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        context.Ordered = ordered.Task;
+        var (own, others) = (parts.Find(part => part.Link is null), parts.FindAll(part => part.Link is not null));
+        List<Task<BrokerResponse<TResponse>?>> responses;
+        Task<TResponse?>? here = null;
+        try
+        {
+            // The other parts go first, because the handler gives back the frame into which they point.
+            responses = await others.Select(ForwardAsync).InOrderAsync();
+            if (own is null)
+                context.ReleaseRequest();
+            else
+                here = ServeHereAsync(own.Request);
+            if (context.Ordered != ordered.Task)
+                await context.Ordered;
+        }
+        finally
+        {
+            ordered.SetResult();
+        }
+
+        own?.Response = await here!;
+        foreach (var (part, response) in others.Zip(responses))
+            part.Response = (await response)?.Body;
+    }
+
+    /// <summary>Sends the parts, and returns their responses.</summary>
+    /// <param name="lost">Makes the response of a part whose broker did not give one.</param>
+    public async Task<List<TResponse>> GatherAsync(List<Part<TRequest, TResponse>> parts, Func<TRequest, TResponse> lost)
+    {
+        await SendAsync(parts);
+        return parts.ConvertAll(part => part.Response ?? lost(part.Request));
+    }
+
+    /// <summary>The responses of other brokers stay in their budget while the joined one would find no room in its own.</summary>
+    public ValueTask WaitForMemoryAsync() => _responses.Count > 0 ? context.Connection.WaitForResponseMemoryAsync() : default;
+
+    public void Dispose()
+    {
+        foreach (var response in _responses)
+            DropAsync(response).OnFailure(Node.Report);
+
+        static async Task DropAsync(Task<BrokerResponse<TResponse>?> response) => (await response)?.Dispose();
+    }
+}
+
+/// <summary>The share of one broker in a request.</summary>
+/// <param name="link">Null for this node.</param>
+internal sealed class Part<TRequest, TResponse>(NodeLink? link, TRequest request)
+    where TResponse : class
+{
+    public NodeLink? Link => link;
+
+    public TRequest Request => request;
+
+    /// <summary>Null until the broker has responded, and if it never does.</summary>
+    public TResponse? Response { get; set; }
+}
+
+/// <summary>Makes one response of several. The first one takes the entries of the others.</summary>
+internal static class JoinedResponses
+{
+    public static TResponse Join<TResponse, TEntry>(this List<TResponse> responses, Func<TResponse, List<TEntry>> entriesOf)
+    {
+        foreach (var other in responses.Skip(1))
+            entriesOf(responses[0]).AddRange(entriesOf(other));
+        return responses[0];
+    }
+
+    /// <summary>Also gives each topic one entry, because some clients look at only one.</summary>
+    public static TResponse Join<TResponse, TTopic, TKey, TPartition>(
+        this List<TResponse> responses,
+        Func<TResponse, List<TTopic>> topicsOf,
+        Func<TTopic, TKey> keyOf,
+        Func<TTopic, List<TPartition>> partitionsOf
+    )
+    {
+        if (responses is [var only])
+            return only;
+        var topics = responses.SelectMany(topicsOf).GroupBy(keyOf).Select(same => same.ToList().Join(partitionsOf)).ToList();
+        topicsOf(responses[0]).Clear();
+        topicsOf(responses[0]).AddRange(topics);
+        return responses[0];
+    }
+}

@@ -1,0 +1,23 @@
+using LogCluster.Core.Wire;
+using LogCluster.Protocol;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>How a request passes a gateway, on this node or on another. The default is a request that passes none.</summary>
+/// <param name="Router">Gets the decoded request in place of its handler.</param>
+/// <param name="IsSplit">The handler sees only a part, and the gateway charges the bytes of the whole.</param>
+/// <param name="Hurry">Ends the wait of a fetch; null for other requests.</param>
+internal readonly record struct RequestRelay(IRequestRouter? Router, bool IsSplit, CancellationTokenSource? Hurry = null);
+
+/// <summary>Decides which nodes serve a request.</summary>
+internal interface IRequestRouter
+{
+    /// <summary>Returns the frame of the response; null for none. The caller ends the context afterwards.</summary>
+    ValueTask<WireWriter?> RespondAsync<TRequest, TResponse>(
+        ApiHandler<TRequest, TResponse> handler,
+        TRequest request,
+        RequestContext context
+    )
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>;
+}

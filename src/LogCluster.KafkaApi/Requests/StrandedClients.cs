@@ -1,0 +1,110 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Networking;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Requests;
+
+/// <summary>
+/// Notices clients that ask for metadata again and again, and never come to the address that it gives for this node. Mostly they cannot
+/// reach it. A monitor looks the same, so this is only a warning. A client is a host with a client id. Thread-safe.
+/// </summary>
+public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILogger logger)
+{
+    private const int ClientsMax = 256;
+    private const int ClientIdLengthMax = 256;
+    private const int RequestsMin = 3;
+
+    /// <summary>A client that works has come back long before.</summary>
+    private static readonly TimeSpan AbsenceMin = TimeSpan.FromSeconds(10);
+
+    /// <summary>Shorter than the five minutes after which an idle client refreshes its metadata.</summary>
+    private static readonly TimeSpan SilenceMax = TimeSpan.FromMinutes(2);
+
+    private readonly Lock _lock = new();
+    private readonly ConcurrentDictionary<(string Host, string? ClientId), Absence> _absent = new();
+    private volatile bool _expectsAny;
+
+    /// <summary>Those that have asked within the last two minutes, by host.</summary>
+    internal List<DescribeClusterResponse.StrandedClient> List() =>
+        [
+            .. _absent
+                .Where(one => one.Value.IsReported && !IsOver(one.Value))
+                .Select(one => new DescribeClusterResponse.StrandedClient
+                {
+                    Host = one.Key.Host,
+                    Listener = one.Value.Listener,
+                    GivenAddress = $"{one.Value.Given}",
+                })
+                .OrderBy(one => one.Host, StringComparer.Ordinal),
+        ];
+
+    /// <summary>Expects the client if it needs this node: as its only broker, or as the leader of a partition that it asked for.</summary>
+    internal void OnMetadata(MetadataRequest request, MetadataResponse response, RequestContext context)
+    {
+        var own = response.Brokers.Find(broker => broker.NodeId == self.Value || broker.NodeId == GatewaySettings.BrokerId);
+        if (own is null || IsDialled(own, context.Connection.Local) || context.ClientId?.Length > ClientIdLengthMax)
+            return;
+        if (
+            response.Brokers.Count == 1
+            || (request.Topics is not null && response.Topics.Exists(topic => topic.Partitions.Exists(one => one.LeaderId == own.NodeId)))
+        )
+            Expect(context, new(own.Host, own.Port));
+    }
+
+    internal void OnRequest(RequestContext context)
+    {
+        // Clients send these to their bootstrap address, too.
+        if (!_expectsAny || context.Api is ApiKey.ApiVersions or ApiKey.Metadata or ApiKey.FindCoordinator or ApiKey.InitProducerId)
+            return;
+        var client = (context.Caller.Host, context.ClientId);
+        if (!_absent.ContainsKey(client))
+            return;
+        lock (_lock)
+        {
+            _absent.TryRemove(client, out _);
+            _expectsAny = !_absent.IsEmpty;
+        }
+    }
+
+    private static bool IsDialled(MetadataResponse.MetadataResponseBroker own, PeerAddress local) =>
+        own.Port == local.Port && (own.Host == local.Host || (own.Host == "localhost" && ListenerSpec.IsLoopback(local.Host)));
+
+    private void Expect(RequestContext context, PeerAddress given)
+    {
+        var client = (context.Caller.Host, context.ClientId);
+        lock (_lock)
+        {
+            if (!_absent.TryGetValue(client, out var absence) || IsOver(absence) || absence.Given != given)
+                absence = new(context.Connection.Listener, given, time.GetTimestamp());
+            var isStranded = absence.Requests + 1 >= RequestsMin && time.GetElapsedTime(absence.FirstAt) >= AbsenceMin;
+            if (isStranded && !absence.IsReported)
+                LogClientStranded(client.Host, given, absence.Listener);
+            _absent[client] = absence with { Requests = absence.Requests + 1, LastAt = time.GetTimestamp(), IsReported = isStranded };
+            if (_absent.Count > ClientsMax)
+                _absent.TryRemove(_absent.MinBy(one => one.Value.LastAt));
+            _expectsAny = true;
+        }
+    }
+
+    private bool IsOver(Absence absence) => time.GetElapsedTime(absence.LastAt) > SilenceMax;
+
+    private sealed record Absence(
+        string Listener,
+        PeerAddress Given,
+        long FirstAt,
+        long LastAt = 0,
+        long Requests = 0,
+        bool IsReported = false
+    );
+
+    [LoggerMessage(
+        EventId = EventIds.ClientStranded,
+        Level = LogLevel.Warning,
+        Message = "A client at {Host} keeps asking for metadata, which sends it to {Endpoint}, and has not come back. If it cannot reach "
+            + "that address, change {Listener} in advertised.listeners, or offer one address with logcluster.gateway.listeners"
+    )]
+    private partial void LogClientStranded(string host, PeerAddress endpoint, string listener);
+}

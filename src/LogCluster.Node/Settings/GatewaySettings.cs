@@ -1,0 +1,52 @@
+using System.Net;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
+
+namespace LogCluster.Node.Settings;
+
+/// <summary>How a broker serves clients behind one address. Immutable.</summary>
+/// <param name="Listeners">Those that present the cluster as one broker.</param>
+/// <param name="Balancers">Null without the PROXY protocol.</param>
+public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers? Balancers)
+{
+    /// <summary>The id of that one broker. Java's clients number their connections to coordinators down from the largest int32.</summary>
+    public const int BrokerId = 1_000_000_000;
+
+    private const string ListenersKey = "logcluster.gateway.listeners";
+    private const string ProxiedKey = "logcluster.proxy.protocol.listeners";
+    private const string SourcesKey = "logcluster.proxy.protocol.sources";
+
+    public static GatewaySettings None { get; } = new([], Balancers: null);
+
+    public bool Includes(string listener) => Listeners.Count > 0 && Listeners.Contains(listener, StringComparer.Ordinal);
+
+    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    internal static GatewaySettings From(NodeConfig config, NodeSettings node)
+    {
+        var gateways = NamesOf(ListenersKey, config.GatewayListeners, node);
+        if (gateways.Contains(node.InterBrokerListener))
+            throw new BrokerConfigurationException(
+                $"{ListenersKey} names {node.InterBrokerListener}, on which brokers reach each other. Give the gateway its own listener."
+            );
+        if (gateways.Count > 0 && node.Self.Value == BrokerId)
+            throw new BrokerConfigurationException($"node.id is {BrokerId}, which {ListenersKey} needs for the whole cluster.");
+        var proxied = NamesOf(ProxiedKey, config.ProxyProtocolListeners, node);
+        var sources = config.ProxyProtocolSources.Select(NetworkOf).ToList();
+        if (proxied.Count > 0 != sources.Count > 0)
+            throw new BrokerConfigurationException($"The PROXY protocol needs both {ProxiedKey} and {SourcesKey}.");
+        return new(gateways, proxied.Count > 0 ? new(proxied, sources) : null);
+    }
+
+    private static List<string> NamesOf(string key, IEnumerable<string> given, NodeSettings node)
+    {
+        var names = given.Select(name => name.ToUpperInvariant()).ToList();
+        return names.Find(name => node.Listeners.All(listener => listener.Name != name)) is { } unknown
+            ? throw new BrokerConfigurationException($"{key} names {unknown}, which is not among the listeners for clients.")
+            : names;
+    }
+
+    private static IPNetwork NetworkOf(string source) =>
+        IPNetwork.TryParse(source, out var network) ? network
+        : IPAddress.TryParse(source, out var address) ? new(address, address.GetAddressBytes().Length * 8)
+        : throw new BrokerConfigurationException($"{SourcesKey} has {source}, but needs addresses or networks, such as 10.0.0.0/24.");
+}

@@ -1,0 +1,177 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
+
+namespace LogCluster.Broker.Tests.Gateways;
+
+/// <summary>One share session of a client stands for one at each leader.</summary>
+public sealed class GatewayQueueTests
+{
+    [Fact]
+    public void A_worker_that_wants_one_record_at_a_time_gets_those_of_all_leaders() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                var received = new List<string>();
+                for (var i = 0; i < 9; i++)
+                {
+                    var records = await worker.FetchAsync(recordsMax: 1);
+                    Assert.InRange(records.Count, 0, 1);
+                    received.AddRange(records);
+                }
+
+                Assert.Equal(["0#1", "1#1", "2#1"], received.Order(StringComparer.Ordinal));
+                Assert.Equal(new ErrorCode[3], await worker.AcceptAsync());
+            }
+        );
+
+    [Fact]
+    public void A_dead_leader_resets_only_its_part_of_the_session() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                await worker.TakeAsync(3);
+                var dead = cluster.Bystander();
+                cluster.Kill(dead);
+                await cluster.PassAsync(12);
+                Assert.Equal(
+                    Enumerable.Range(1, 3).Select(id => id != dead),
+                    (await worker.AcceptAsync()).Select(error => error == ErrorCode.None)
+                );
+                Assert.StartsWith($"{dead - 1}#", Assert.Single(await worker.TakeAsync(1)), StringComparison.Ordinal);
+            }
+        );
+
+    [Fact]
+    public void A_closed_connection_releases_the_records_at_all_leaders() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await (await Member.StartAsync(cluster, client)).TakeAsync(3);
+                client.Dispose();
+                var closedAt = cluster.World.Now;
+                using var other = await cluster.ConnectGatewayAsync(2);
+                Assert.Equal(3, (await new Member(cluster, other, "b").TakeAsync(3)).Count);
+                Assert.InRange((cluster.World.Now - closedAt).TotalSeconds, 0, 3);
+            }
+        );
+
+    [Theory]
+    [InlineData(true, "#1")]
+    [InlineData(false, "#2")]
+    public void An_expired_lock_costs_an_attempt_unless_the_gateway_was_hanging(bool hangs, string attempt) =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                await worker.TakeAsync(3);
+                if (hangs)
+                    cluster.Machine(1).Pause(TimeSpan.FromSeconds(4));
+                await cluster.PassAsync(6);
+                Assert.All(await worker.TakeAsync(3), record => Assert.EndsWith(attempt, record, StringComparison.Ordinal));
+            },
+            ("group.share.min.record.lock.duration.ms", "3000"),
+            ("group.share.record.lock.duration.ms", "3000")
+        );
+
+    private sealed class Member(TestCluster cluster, TestConnection client, string name)
+    {
+        private const string Group = "workers";
+
+        private readonly Uuid _topicId = cluster.Image.Topics[Topic].Id;
+        private int _epoch;
+
+        /// <summary>Also writes one record into each partition.</summary>
+        public static async Task<Member> StartAsync(TestCluster cluster, TestConnection client)
+        {
+            await client.CallAsync(ProduceAll(Batches.Of("a")), 12);
+            await client.CallAsync(
+                new IncrementalAlterConfigsRequest
+                {
+                    Resources =
+                    [
+                        new()
+                        {
+                            ResourceType = ConfigResource.GroupType,
+                            ResourceName = Group,
+                            Configs = [new() { Name = "share.auto.offset.reset", Value = "earliest" }],
+                        },
+                    ],
+                },
+                1
+            );
+            await client.FindCoordinatorAsync(Group);
+            var heartbeat = new ShareGroupHeartbeatRequest
+            {
+                GroupId = Group,
+                MemberId = "a",
+                SubscribedTopicNames = [Topic],
+            };
+            while ((await client.CallAsync(heartbeat, 1)).Assignment is not { TopicPartitions: [_] })
+                await cluster.PassAsync(1);
+            return new(cluster, client, "a");
+        }
+
+        /// <summary>Returns each record as partition#attempt.</summary>
+        public async Task<List<string>> FetchAsync(int recordsMax)
+        {
+            var request = new ShareFetchRequest
+            {
+                GroupId = Group,
+                MemberId = name,
+                ShareSessionEpoch = _epoch++,
+                MaxWaitMs = 500,
+                MaxRecords = recordsMax,
+                ShareAcquireMode = 1,
+            };
+            if (request.ShareSessionEpoch == 0)
+                request.Topics =
+                [
+                    new() { TopicId = _topicId, Partitions = [new(), new() { PartitionIndex = 1 }, new() { PartitionIndex = 2 }] },
+                ];
+            var response = await client.CallAsync(request, 2);
+            Assert.Equal(ErrorCode.None, response.ErrorCode);
+            return
+            [
+                .. response
+                    .Responses.SelectMany(topic => topic.Partitions)
+                    .SelectMany(one => one.AcquiredRecords, (one, range) => $"{one.PartitionIndex}#{range.DeliveryCount}"),
+            ];
+        }
+
+        public async Task<List<string>> TakeAsync(int count)
+        {
+            var records = new List<string>();
+            while (records.Count < count)
+                records.AddRange(await FetchAsync(recordsMax: 100));
+            return records;
+        }
+
+        public async Task<ErrorCode[]> AcceptAsync()
+        {
+            var request = new ShareAcknowledgeRequest
+            {
+                GroupId = Group,
+                MemberId = name,
+                ShareSessionEpoch = _epoch++,
+                Topics = [new() { TopicId = _topicId }],
+            };
+            for (var index = 0; index < 3; index++)
+                request
+                    .Topics[0]
+                    .Partitions.Add(
+                        new()
+                        {
+                            PartitionIndex = index,
+                            AcknowledgementBatches = [new() { AcknowledgeTypes = [(sbyte)AcknowledgeType.Accept] }],
+                        }
+                    );
+            var topic = Assert.Single((await client.CallAsync(request, 2)).Responses);
+            return [.. topic.Partitions.OrderBy(one => one.PartitionIndex).Select(one => one.ErrorCode)];
+        }
+    }
+}
