@@ -17,7 +17,7 @@ internal sealed record RunnerOptions(
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-limits, transactions, durability, "
-        + "cluster, reassignments, unreplicated, network, journal, tiering, backup or quorum";
+        + "cluster, reassignments, unreplicated, network, journal, gateway, tiering, backup or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
@@ -36,6 +36,7 @@ internal sealed record RunnerOptions(
         ("amqp-limits", 20),
         ("cluster", 20),
         ("network", 20),
+        ("gateway", 20),
         ("reassignments", 40),
         ("tiering", 40),
         ("backup", 40),

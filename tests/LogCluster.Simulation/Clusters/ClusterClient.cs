@@ -21,9 +21,17 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
     // The order of this dictionary has no effect.
     private readonly Dictionary<PartitionHistory, Placement> _placements = [];
 
+    private (int Node, PeerClient Connection)? _gateway;
+
     protected SimulatedCluster Cluster => workload.Cluster;
 
     protected ClusterWorkload Shared => workload;
+
+    /// <summary>Whether its requests go to the gateway of any node, in place of the node that it names.</summary>
+    protected virtual bool UsesGateway => false;
+
+    /// <summary>The node that a balancer has chosen. It stays until the connection fails.</summary>
+    protected (int Node, PeerClient Connection) Gateway => _gateway ??= (AnyNode(), new PeerClient(Network, Name, Time));
 
     protected int AnyNode() => Random.Next(1, Cluster.Ids.Count + 1);
 
@@ -40,9 +48,30 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
+        if (UsesGateway && !isMetadata)
+            return CallGatewayAsync();
         if (!_connections.TryGetValue((node, isMetadata), out var connection))
             _connections[(node, isMetadata)] = connection = new PeerClient(Network, Name, Time);
         return connection.SendAsync(SimulatedCluster.AddressOf(node), request, version, timeout);
+
+        async Task<BrokerResponse<TResponse>> CallGatewayAsync()
+        {
+            var gateway = Gateway;
+            try
+            {
+                return await gateway.Connection.SendAsync(
+                    new(ClusterNodes.NameOf(gateway.Node), ClusterNodes.GatewayPort),
+                    request,
+                    version,
+                    timeout
+                );
+            }
+            catch (IOException) when (_gateway == gateway)
+            {
+                _gateway = null;
+                throw;
+            }
+        }
     }
 
     protected async Task<Placement?> FindAsync(PartitionHistory partition)

@@ -189,6 +189,8 @@ internal sealed record ClusterPlan(
         };
     }
 
+    public ClusterPlan WithGateways() => this with { MoreSettings = [.. MoreSettings, .. ClusterNodes.WithGateway] };
+
     public ClusterPlan WithReplicas(int count, int minInSync) =>
         this with
         {

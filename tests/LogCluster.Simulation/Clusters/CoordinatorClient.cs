@@ -16,6 +16,8 @@ internal abstract class CoordinatorClient(ClusterWorkload workload, string name)
 
     private readonly SortedDictionary<(sbyte Type, string Key), int> _coordinators = [];
 
+    protected override bool UsesGateway => Cluster.HasGateways;
+
     /// <summary>Called when a request is on its way.</summary>
     protected virtual void OnRequestSent() { }
 
@@ -49,6 +51,9 @@ internal abstract class CoordinatorClient(ClusterWorkload workload, string name)
                 _coordinators[(type, key)] = node = found.Body.Coordinators[0].NodeId;
             }
 
+            // The checkers must know which coordinator responds.
+            if (UsesGateway && type == GroupType)
+                _coordinators[(type, key)] = Cluster.CoordinatorSeenBy(Gateway.Node);
             var sent = CallAsync(node, request, version, RequestTimeout);
             OnRequestSent();
             using var response = await sent;

@@ -16,6 +16,7 @@ internal sealed class SimulatedCluster
     {
         World = world;
         Plan = plan;
+        HasGateways = plan.MoreSettings.Contains(ClusterNodes.WithGateway[0]);
         Truth = new ClusterTruth(world) { ElectsUnclean = topic => plan.Topics.Any(one => one.Name == topic && one.ElectsUnclean) };
         Losses = new LossAccount(history, Truth, id => _nodes[id].Machine.Disk);
         MinInSync = new MinInSyncLedger(world, Truth);
@@ -33,6 +34,8 @@ internal sealed class SimulatedCluster
     public SimulatedWorld World { get; }
 
     public ClusterPlan Plan { get; }
+
+    public bool HasGateways { get; }
 
     public ClusterTruth Truth { get; }
 
@@ -110,6 +113,9 @@ internal sealed class SimulatedCluster
                 !replicas.Contains(ActiveController ?? 0) && replicas.Count(voters.Contains) <= (voters.Count - 1) / 2
             );
     }
+
+    /// <summary>The coordinator of the groups, as far as a node knows; -1 if it knows none.</summary>
+    public int CoordinatorSeenBy(int id) => Truth.SeenBy(id)?.FindTopic(OffsetsTopic)?.Partitions.GetValueOrDefault(0)?.Leader.Value ?? -1;
 
     /// <summary>True for a broker that is not the coordinator of the groups in the newest metadata.</summary>
     public bool IsOutdatedCoordinator(PeerAddress broker)

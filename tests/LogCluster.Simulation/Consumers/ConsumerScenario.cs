@@ -23,21 +23,29 @@ public static class ConsumerScenario
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(90);
 
     /// <param name="mistake">A name from <see cref="MistakenMemberRules"/>; null plants no mistake.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, mistake, keepTrace, hasGateways: false);
+
+    internal static SimulationResult Run(int seed, string? mistake, bool keepTrace, bool hasGateways)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var (history, ledger) = (new ClusterHistory(world), new OwnershipLedger(world));
         var memberCount = seed % LargeGroupSeed == 0 ? 100 : world.Random.Next(3, 7);
-        var cluster = new SimulatedCluster(world, history, PlanOf(world.Random, memberCount), MistakenMemberRules.Find(mistake));
+        var cluster = new SimulatedCluster(
+            world,
+            history,
+            PlanOf(world.Random, memberCount, hasGateways),
+            MistakenMemberRules.Find(mistake)
+        );
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, ledger, memberCount));
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.CommitCount, ledger.AssignmentCount, world.TraceLines);
     }
 
     /// <summary>The nodes and faults of the scenario with transactions: no fault excuses a loss, and the log may be compacted.</summary>
-    private static ClusterPlan PlanOf(Random random, int memberCount)
+    private static ClusterPlan PlanOf(Random random, int memberCount, bool hasGateways)
     {
-        var plan = TransactionPlan.Of(random).Cluster;
+        var plan = hasGateways ? TransactionPlan.Of(random, nodes: 3).Cluster.WithGateways() : TransactionPlan.Of(random).Cluster;
         return plan with
         {
             Topics = [plan.Topics[0] with { Name = ClusterPlan.GroupTopic, PartitionCount = memberCount + random.Next(-1, 8) }],

@@ -23,7 +23,7 @@ internal static class MessageScenario
     )
     {
         var (random, history) = (world.Random, new ClusterHistory(world));
-        var plan = TransactionPlan.Of(random, nodes: random.Next(2) == 0 ? 3 : 1).Cluster;
+        var plan = TransactionPlan.Of(random, nodes: random.Next(2) == 0 || settings.Contains(ClusterNodes.WithGateway[0]) ? 3 : 1).Cluster;
         plan = plan with
         {
             Topics = [.. topics.Select(name => plan.Topics[0] with { Name = name, PartitionCount = random.Next(1, 3) })],

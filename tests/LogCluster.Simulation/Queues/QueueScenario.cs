@@ -20,7 +20,10 @@ public static class QueueScenario
     private const string DeadLetters = "dlq.jobs";
 
     /// <param name="mistake">A name from <see cref="MistakenQueueRules"/>; null plants no mistake.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
+        Run(seed, mistake, keepTrace, hasGateways: false);
+
+    internal static SimulationResult Run(int seed, string? mistake, bool keepTrace, bool hasGateways)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
         var ledger = new QueueLedger(world, ordersByKey: world.Random.Next(2) == 0, backoffMs: world.Random.Next(3) * 600)
@@ -33,11 +36,14 @@ public static class QueueScenario
             [Topic, DeadLetters],
             // A broker cannot tell a worker that the network cuts off from one that fails.
             excluded: ledger.HasFlawlessWorkers ? [ClusterFault.BadNetwork, ClusterFault.BrokenConnections] : [],
-            ("group.share.min.record.lock.duration.ms", "1000"),
-            ("group.share.record.lock.duration.ms", $"{QueueLedger.LockMs}"),
-            ("group.share.delivery.count.limit", $"{QueueLedger.DeliveryLimit}"),
-            ("share.coordinator.snapshot.update.records.per.snapshot", $"{world.Random.Next(40)}"),
-            ("share.coordinator.state.topic.prune.interval.ms", "3000")
+            [
+                .. hasGateways ? ClusterNodes.WithGateway : [],
+                ("group.share.min.record.lock.duration.ms", "1000"),
+                ("group.share.record.lock.duration.ms", $"{QueueLedger.LockMs}"),
+                ("group.share.delivery.count.limit", $"{QueueLedger.DeliveryLimit}"),
+                ("share.coordinator.snapshot.update.records.per.snapshot", $"{world.Random.Next(40)}"),
+                ("share.coordinator.state.topic.prune.interval.ms", "3000"),
+            ]
         );
         var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, new Application(workload, ledger)));
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.Produced.Count, ledger.DeliveryCount, world.TraceLines);

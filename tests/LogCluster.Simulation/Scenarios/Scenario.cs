@@ -35,6 +35,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("unreplicated", ClusterScenario.RunUnreplicated, []),
         new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
+        new("gateway", (seed, _, keepTrace) => GatewayScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),

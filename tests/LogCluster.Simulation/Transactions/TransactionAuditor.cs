@@ -18,6 +18,9 @@ internal sealed class TransactionAuditor(ClusterWorkload workload, TransactionLe
     /// <summary>Abandoned transactions time out, and a new coordinator may have to read its log first.</summary>
     private static readonly TimeSpan WaitMax = TimeSpan.FromSeconds(60);
 
+    /// <summary>It reads each replica.</summary>
+    protected override bool UsesGateway => false;
+
     protected override async Task RunAsync()
     {
         foreach (var node in Cluster.Ids)
