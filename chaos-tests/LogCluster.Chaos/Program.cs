@@ -40,7 +40,11 @@ do
         var own = new OwnProduct(scenario.Launcher);
         Product[] products = options.ComparesKafka ? [own, new KafkaProduct()] : [own];
         // The files of a secured scenario have a key that Kafka does not know, and Kafka has neither AMQP nor code for S3.
-        foreach (var product in products.Where(product => product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered)))
+        foreach (
+            var product in products.Where(product =>
+                product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered or Gateway)
+            )
+        )
         {
             var directory = Path.Combine(artifacts, $"{scenario.Name}-{seed}{(product is KafkaProduct ? "-kafka" : "")}");
             Console.WriteLine($"running {scenario.Name} on {product.Name}, seed {seed}");

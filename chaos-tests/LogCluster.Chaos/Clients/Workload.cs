@@ -59,9 +59,8 @@ internal sealed class Workload : IAsyncDisposable
     private static TopicPartition[] Of(string topic) =>
         [.. Enumerable.Range(0, Partitions).Select(partition => new TopicPartition(topic, partition))];
 
-    public static async Task<Workload> StartAsync(Cluster cluster, HistoryWriter history)
+    public static async Task<Workload> StartAsync(Cluster cluster, string bootstrap, HistoryWriter history)
     {
-        var bootstrap = cluster.Bootstrap;
         using (var admin = StockClient.Admin(bootstrap))
             await admin.CreateTopicsAsync(
                 All.GroupBy(partition => partition.Topic)

@@ -10,7 +10,7 @@ internal sealed class Node : IAsyncDisposable
 
     /// <summary>In a setting, it stands for the address of each node.</summary>
     public const string AddressMark = "{address}";
-    private const int ControllerPort = 9293;
+    public const int ControllerPort = 9293;
 
     private readonly Product _product;
     private readonly string _directory;

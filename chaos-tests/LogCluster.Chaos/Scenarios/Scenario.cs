@@ -18,6 +18,7 @@ internal abstract class Scenario
         new Clocks(),
         new Changes(),
         new Secured(),
+        new Gateway(),
         new Tiered(),
         new Amqp(),
         new AmqpCrowd(),

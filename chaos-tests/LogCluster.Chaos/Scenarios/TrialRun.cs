@@ -74,9 +74,11 @@ internal static class TrialRun
             return;
         }
 
-        await using var workload = await Workload.StartAsync(cluster, history);
-        await using var queue = product is OwnProduct ? await QueueClients.StartAsync(cluster.Bootstrap) : null;
-        await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(cluster.Bootstrap, history) : null;
+        using var balancer = scenario is Gateway ? await Gateway.StartBalancerAsync(cluster) : null;
+        var bootstrap = balancer is null ? cluster.Bootstrap : Gateway.Address;
+        await using var workload = await Workload.StartAsync(cluster, bootstrap, history);
+        await using var queue = product is OwnProduct ? await QueueClients.StartAsync(bootstrap) : null;
+        await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(bootstrap, history) : null;
         await InjectAsync(scenario, cluster, random, history);
         await Task.WhenAll(
             workload.StopAsync(1.2 * scenario.SilenceMax),

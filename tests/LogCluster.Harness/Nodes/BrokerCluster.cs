@@ -11,12 +11,16 @@ public sealed class BrokerCluster : IBrokers
 {
     public const string ClusterId = "bG9nY2x1c3Rlci10ZXN0cw";
 
+    /// <summary>The address from which a balancer connects. Clients have 127.0.0.1.</summary>
+    public const string BalancerSource = "127.0.0.9";
+
     private readonly List<BrokerProcess> _nodes = [];
     private readonly List<int> _controllerPorts = [];
     private readonly List<string> _directoryIds = [];
     private readonly string _executable;
     private readonly string[] _settings;
     private readonly Func<int, string[]> _settingsOf;
+    private (Balancer Process, string Address, string[] Gateways)? _balancer;
 
     private string[] _through = [];
 
@@ -30,7 +34,10 @@ public sealed class BrokerCluster : IBrokers
     /// <summary>Node 1, 2, 3 and so on.</summary>
     public IReadOnlyList<BrokerProcess> Nodes => _nodes;
 
-    public string Bootstrap => string.Join(',', Nodes.Select(node => node.Bootstrap));
+    public string Bootstrap => _balancer?.Address ?? string.Join(',', Nodes.Select(node => node.Bootstrap));
+
+    /// <summary>The gateway of each node behind the balancer; none without one.</summary>
+    public IReadOnlyList<string> Gateways => _balancer?.Gateways ?? [];
 
     public short ReplicationFactor => 3;
 
@@ -52,6 +59,18 @@ public sealed class BrokerCluster : IBrokers
     /// <summary>Starts three nodes through a command such as <c>env</c>.</summary>
     public static Task<BrokerCluster> StartThroughAsync(string[] command, Func<int, string[]> settingsOf) =>
         StartAsync(new BrokerCluster(Executables.Server, settingsOf, []) { _through = command }, count: 3);
+
+    /// <summary>Starts three nodes whose <see cref="Bootstrap"/> is HAProxy, before their gateway listeners ONE.</summary>
+    public static async Task<BrokerCluster> StartBehindBalancerAsync(params string[] settings)
+    {
+        var address = $"127.0.0.1:{Ports.Free()}";
+        string[] gateways = [.. Enumerable.Range(0, 3).Select(_ => $"127.0.0.1:{Ports.Free()}")];
+        var cluster = new BrokerCluster(Executables.Server, _ => [], [.. Balancer.SettingsFor(BalancerSource), .. settings])
+        {
+            _balancer = (await Balancer.StartAsync(address, BalancerSource, gateways), address, gateways),
+        };
+        return await StartAsync(cluster, count: 3);
+    }
 
     /// <summary>Formats and starts three nodes with another release of <c>logcluster</c>.</summary>
     public static Task<BrokerCluster> StartReleaseAsync(string executable, Func<int, string[]> settingsOf, params string[] settings) =>
@@ -147,12 +166,14 @@ public sealed class BrokerCluster : IBrokers
 
     private async Task FormatAsync(int id, string[] settings, params string[] options)
     {
+        var own = $"PLAINTEXT://127.0.0.1:{(id <= _nodes.Count ? _nodes[id - 1].Port : Ports.Free())},CONTROLLER://{ControllerOf(id)}";
+        string[] listeners = _balancer is null
+            ? [$"listeners={own}"]
+            : [$"listeners={own},ONE://{Gateways[id - 1]}", $"advertised.listeners={own},ONE://{Bootstrap}"];
         string[] all =
         [
             $"node.id={id}",
-            "listeners=PLAINTEXT://127.0.0.1:"
-                + (id <= _nodes.Count ? _nodes[id - 1].Port : Ports.Free())
-                + $",CONTROLLER://{ControllerOf(id)}",
+            .. listeners,
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={Controllers}",
             "default.replication.factor=3",
@@ -178,6 +199,7 @@ public sealed class BrokerCluster : IBrokers
 
     public async ValueTask DisposeAsync()
     {
+        _balancer?.Process.Dispose();
         foreach (var node in Nodes)
             await node.DisposeAsync();
     }

@@ -6,7 +6,7 @@ namespace LogCluster.Interop.Groups;
 /// <summary>Stock clients and logctl with groups of the consumer protocol (KIP-848).</summary>
 public sealed class ConsumerProtocolTests
 {
-    private static readonly string[] Settings =
+    internal static readonly string[] Settings =
     [
         "offsets.topic.num.partitions=1",
         "group.consumer.min.heartbeat.interval.ms=500",
@@ -20,6 +20,11 @@ public sealed class ConsumerProtocolTests
     public async Task Three_clients_migrate_a_group_both_ways_while_the_nodes_are_rolled()
     {
         await using var cluster = await BrokerCluster.StartAsync(Settings);
+        await MigrateAsync(cluster);
+    }
+
+    internal static async Task MigrateAsync(BrokerCluster cluster)
+    {
         await using var group = await CheckedGroup.StartAsync(cluster.Bootstrap, cluster.ReplicationFactor);
         await using var classic = group.Confluent("classic");
         await using var classicJava = group.Java();

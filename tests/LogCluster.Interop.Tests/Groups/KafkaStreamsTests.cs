@@ -14,16 +14,20 @@ public sealed class KafkaStreamsTests
     [KafkaStreamsFact]
     public Task A_classic_group_counts_exactly_once() => CountAsync("classic");
 
-    private static async Task CountAsync(string protocol)
+    internal static async Task CountAsync(string protocol, bool isBalanced = false)
     {
-        await using var node = await BrokerProcess.StartAsync(
+        string[] settings =
+        [
             "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=1",
             "group.streams.min.heartbeat.interval.ms=500",
             "group.streams.heartbeat.interval.ms=500",
             "group.streams.min.session.timeout.ms=10000",
-            "group.streams.session.timeout.ms=10000"
-        );
+            "group.streams.session.timeout.ms=10000",
+        ];
+        await using IBrokers node = isBalanced
+            ? await BrokerCluster.StartBehindBalancerAsync(settings)
+            : await BrokerProcess.StartAsync(settings);
         await using var application = new WordCount(node.Bootstrap, protocol);
         await application.PrepareAsync();
         application.Start(1);

@@ -10,6 +10,11 @@ public sealed class ShareGroupTests
     public async Task Workers_of_librdkafka_drain_a_backlog_while_each_node_is_killed()
     {
         await using var cluster = await BrokerCluster.StartAsync();
+        await DrainWhileKilledAsync(cluster);
+    }
+
+    internal static async Task DrainWhileKilledAsync(BrokerCluster cluster)
+    {
         await using var queue = await QueueApplication.StartAsync(cluster.Bootstrap, hasDeadLetters: true);
         var values = Enumerable.Range(0, 90_000).Select(number => $"{number}".PadLeft(300)).ToList();
         using var producer = StockClient.Producer(cluster.Bootstrap, idempotent: true);
