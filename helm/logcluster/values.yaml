@@ -40,9 +40,13 @@ image:
   # Names of secrets for a private registry.
   pullSecrets: []
 
-# The ways in, as a list. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. It may have tls: true, and an authentication: scram, certificate or oauth. See "Listeners" and "Security" below.
+# The ways in, as a list. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. It may have gateway: true for one address, tls: true, and an authentication: scram, certificate or oauth. See "Listeners" and "Security" below.
 listeners:
   - {name: internal, port: 9092, type: internal}
+
+portForward:
+  # The port of a gateway on each pod's loopback, for kubectl port-forward. It has the TLS and the logins of the first internal listener. 0 turns it off, which the image of 0.9.0 needs.
+  port: 9192
 
 security:
   # plain, or tls for mutual TLS between the nodes. A cluster that runs gets there in three upgrades: tlsOffered, tlsPreferred, tls.

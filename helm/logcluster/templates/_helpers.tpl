@@ -112,7 +112,9 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $listener := index . 1 -}}
 {{- $id := int (index . 2) -}}
 {{- $host := $listener.host | default "" | replace "{id}" (toString $id) -}}
-{{- if eq $listener.type "internal" -}}
+{{- if $listener.gateway -}}
+{{ $host | default (ternary (printf "%s.%s.svc" (include "logcluster.name" (index . 0)) (index . 0).Release.Namespace) "${env:NODE_IP}" (eq $listener.type "internal")) }}:{{ $listener.nodePort | default $listener.port }}
+{{- else if eq $listener.type "internal" -}}
 {{ include "logcluster.host" (list (index . 0) $id) }}:{{ $listener.port }}
 {{- else if eq $listener.type "nodePort" -}}
 {{ $host | default "${env:NODE_IP}" }}:{{ add $listener.nodePort 1 $id }}
@@ -121,6 +123,17 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- else -}}
 {{ $host }}:{{ add $listener.port 1 $id }}
 {{- end -}}
+{{- end }}
+
+{{/* The gateway for kubectl port-forward, as JSON: a copy of the first internal listener, whose name is in "of". Empty if it is off. */}}
+{{- define "logcluster.portForward" -}}
+{{- $copy := dict -}}
+{{- range .Values.listeners -}}
+{{- if and ($.Values.portForward).port (eq .type "internal") (not $copy) -}}
+{{- $copy = dict "name" "portforward" "of" .name "port" $.Values.portForward.port "tls" .tls "authentication" .authentication -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $copy -}}
 {{- end }}
 
 {{/* The server.properties of a node, without the list of controllers, whose change needs no restart: (list $ id) */}}
@@ -135,6 +148,8 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $links := include "logcluster.links" $root | fromJsonArray -}}
 {{- $protocols := list -}}
 {{- $controllerNames := list -}}
+{{- $gateways := list -}}
+{{- $forward := include "logcluster.portForward" $root | fromJson -}}
 {{- range $links -}}
 {{- $protocols = concat $protocols (list (print .prefix "CONTROLLER:" .protocol) (print .prefix "REPLICATION:" .protocol)) -}}
 {{- $controllerNames = append $controllerNames (print .prefix "CONTROLLER") -}}
@@ -150,6 +165,13 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $listeners = append $listeners (printf "%s://:%v" $name .port) -}}
 {{- $advertised = append $advertised (printf "%s://%s" $name (include "logcluster.advertised" (list $root . $id))) -}}
 {{- $protocols = append $protocols (printf "%s:%s" $name (include "logcluster.protocol" .)) -}}
+{{- if .gateway }}{{ $gateways = append $gateways $name }}{{ end -}}
+{{- end -}}
+{{- with $forward -}}
+{{- $listeners = append $listeners (printf "PORTFORWARD://127.0.0.1:%v" .port) -}}
+{{- $advertised = append $advertised (printf "PORTFORWARD://localhost:%v" .port) -}}
+{{- $protocols = append $protocols (print "PORTFORWARD:" (include "logcluster.protocol" .)) -}}
+{{- $gateways = append $gateways "PORTFORWARD" -}}
 {{- end -}}
 {{- end -}}
 {{- if $isController -}}
@@ -199,6 +221,13 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $_ := set $own "logcluster.remote.log.storage.url" . -}}
 {{- end -}}
 {{- $own = merge $own (include "logcluster.securityProperties" (list $root $isBroker) | fromYaml) -}}
+{{- with $gateways }}{{ $_ := set $own "logcluster.gateway.listeners" (join "," .) }}{{ end -}}
+{{- if and $isBroker $forward -}}
+{{- $prefix := printf "listener.name.%s." $forward.of -}}
+{{- range $key, $value := merge (dict) $own $root.Values.config -}}
+{{- if hasPrefix $prefix $key }}{{ $_ := set $own (print "listener.name.portforward." (trimPrefix $prefix $key)) $value }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- if and $isController (ne (include "logcluster.isAlone" $root) "true") -}}
 {{- $_ := set $own "controller.quorum.auto.join.enable" "true" -}}
 {{- end -}}

@@ -33,8 +33,14 @@
 {{- if has (int .port) (list 9091 9093 9464) }}
 {{- fail (printf "Listener %s cannot have the port %v: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
 {{- end }}
+{{- if and ($.Values.portForward).port (or (eq .name "portforward") (eq (int .port) (int $.Values.portForward.port))) }}
+{{- fail (printf "Listener %s has the name or the port of the listener portforward. Change it, or set portForward.port to another port or to 0." .name) }}
+{{- end }}
+{{- if and .gateway (contains "{id}" (.host | default "")) }}
+{{- fail (printf "Listener %s is a gateway, so it has one host for all nodes, without {id}." .name) }}
+{{- end }}
 {{- if .nodePort }}
-{{- $last := add .nodePort $.Values.replicas }}
+{{- $last := add .nodePort (ternary $.Values.replicas 0 (not .gateway)) }}
 {{- range untilStep (int .nodePort) (int (add1 $last)) 1 }}
 {{- if has . $nodePorts }}
 {{- fail (printf "Listener %s needs the node ports %v to %v for %v nodes, but another listener has %v." $listener.name $listener.nodePort $last $.Values.replicas .) }}

@@ -32,7 +32,7 @@ spec:
 {{- $annotations := .annotations | default dict | toJson }}
 {{- $port := int (.nodePort | default .port) }}
 ---
-# The address that clients outside connect to first, and one for each node.
+# The address that clients outside connect to first, and one for each node unless it is a gateway.
 apiVersion: v1
 kind: Service
 metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print $name "-" .name) "annotations" (replace "{id}" "bootstrap" $annotations | fromJson)) | nindent 2 }}
@@ -48,7 +48,7 @@ spec:
       {{- with .nodePort }}
       nodePort: {{ . }}
       {{- end }}
-{{- range $id := until (int $.Values.replicas) }}
+{{- range $id := until (ternary (int $.Values.replicas) 0 (not .gateway)) }}
 ---
 apiVersion: v1
 kind: Service

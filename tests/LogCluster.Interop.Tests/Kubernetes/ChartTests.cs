@@ -35,6 +35,8 @@ public sealed class ChartTests
     [InlineData("stopped=true,recoverQuorum.from=5,replicas=6", "not a controller")]
     [InlineData("hooks=false,stopped=true,recoverQuorum.from=0,recoverQuorum.followers={1}", "from alone")]
     [InlineData("hooks=true,stopped=true,recoverQuorum.from=0,recoverQuorum.followers={0,1}", "whose metadata is to be kept")]
+    [InlineData("portForward.port=9092", "the listener portforward")]
+    [InlineData("portForward.port=9464", "/portForward/port")]
     [InlineData("replica=5", "replica")]
     [InlineData("controllers.replicas=2", "/controllers/replicas")]
     [InlineData("persistence.size=big", "/persistence/size")]

@@ -163,6 +163,37 @@ public sealed class RenderingTests
         Assert.All(expected, text => Assert.Contains(objects, one => one.Text.Contains(text, StringComparison.Ordinal)));
     }
 
+    [HelmFact]
+    public async Task A_gateway_has_one_Service_and_one_name()
+    {
+        var objects = await RenderAsync(
+            Everything
+                + ",listeners[2].name=one,listeners[2].port=9095,listeners[2].type=loadBalancer,"
+                + "listeners[2].host=kafka.example,listeners[2].tls=true,listeners[2].gateway=true"
+        );
+        Assert.Single(objects, one => one.Name.StartsWith("mine-one", StringComparison.Ordinal));
+        Assert.Equal(1, objects.Single(one => one.Kind == "Certificate").Text.AsSpan().Count("kafka.example"));
+        string[] expected = ["ONE://kafka.example:9095", "logcluster.gateway.listeners=ONE,PORTFORWARD"];
+        Assert.All(expected, text => Assert.Contains(objects, one => one.Text.Contains(text, StringComparison.Ordinal)));
+    }
+
+    [HelmFact]
+    public async Task The_gateway_for_a_forwarded_port_is_on_loopback_and_has_the_logins_of_the_clients()
+    {
+        var objects = await RenderAsync(Everything + @",config.listener\.name\.inside\.ssl\.client\.auth=required");
+        string[] expected =
+        [
+            "PORTFORWARD://127.0.0.1:9192",
+            "PORTFORWARD:SASL_SSL",
+            "listener.name.portforward.sasl.enabled.mechanisms=SCRAM",
+            "listener.name.portforward.ssl.client.auth=required",
+        ];
+        Assert.All(expected, text => Assert.Contains(objects, one => one.Text.Contains(text, StringComparison.Ordinal)));
+        Assert.DoesNotContain(await RenderAsync("portForward.port=0"), one =>
+            one.Text.Contains("gateway.listeners", StringComparison.Ordinal)
+        );
+    }
+
     private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
     {
         var manifest = await Helm.Run("template", "mine", chart ?? Helm.Chart, "--namespace", "shop", "--set", values).OutputAsync();
