@@ -1,6 +1,6 @@
-using LogCluster.Coordinators.Patterns;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
+using LogCluster.Rules.Patterns;
 
 namespace LogCluster.Coordinators.Transactions;
 

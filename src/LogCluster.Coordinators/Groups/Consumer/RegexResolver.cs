@@ -1,9 +1,9 @@
 using System.Collections.Immutable;
 using LogCluster.Coordinators.Groups.Assignors;
 using LogCluster.Coordinators.Groups.Modern;
-using LogCluster.Coordinators.Patterns;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules.Patterns;
 
 namespace LogCluster.Coordinators.Groups.Consumer;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>
 /// Reads the parts of a pattern that stand for one character: <c>a</c>, <c>\x41</c>, <c>\d</c>, <c>\p{Lu}</c> or <c>[^a-z]</c>.

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>A position in the text of a pattern. Throws <see cref="FormatException"/> where the text ends too early.</summary>
 internal sealed class PatternReader(string pattern)

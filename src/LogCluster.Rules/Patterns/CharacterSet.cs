@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>A character class: the code points that a literal, <c>.</c>, <c>\d</c> or <c>[a-z]</c> matches.</summary>
 /// <param name="Steps">The cost of one call of <paramref name="Contains"/>, which counts against the step limit.</param>

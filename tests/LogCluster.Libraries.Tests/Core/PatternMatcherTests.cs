@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
-using LogCluster.Coordinators.Patterns;
+using LogCluster.Rules.Patterns;
 
-namespace LogCluster.Coordinators.Tests.Patterns;
+namespace LogCluster.Core.Tests;
 
 /// <summary>The syntax of RE2, and the limits that keep a pattern cheap.</summary>
 public sealed class PatternMatcherTests

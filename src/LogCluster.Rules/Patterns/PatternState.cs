@@ -1,4 +1,4 @@
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>A condition on the place between two characters, such as <c>^</c> or <c>\b</c>.</summary>
 internal delegate bool PatternAnchor(int before, int after);

@@ -1,4 +1,4 @@
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>
 /// Matches whole texts against a client's regular expression in RE2's syntax. It counts its steps, so no pattern and no text costs more
@@ -8,7 +8,7 @@ namespace LogCluster.Coordinators.Patterns;
 /// A text resumes where it differs from the previous one. So sorted names pay once for a common prefix, along which a list of hundreds of
 /// alternatives has all its paths open.
 /// </remarks>
-internal sealed class PatternMatcher
+public sealed class PatternMatcher
 {
     /// <summary>The longest string that the records of a group can hold.</summary>
     private const int LengthMax = short.MaxValue;
@@ -28,7 +28,6 @@ internal sealed class PatternMatcher
     private string _previous = "";
     private Stack<PatternState> _current = [];
     private Stack<PatternState> _following = [];
-    private long _stepsLeft;
 
     /// <summary>Counts the calls of <see cref="TryAdvance"/> over all texts, so the states never need a reset.</summary>
     private long _pass;
@@ -43,11 +42,14 @@ internal sealed class PatternMatcher
             throw new FormatException($"The pattern has more than {LengthMax} characters.");
         var build = new PatternParser(pattern).Parse();
         _saved = [build(_accepting)];
-        _stepsLeft = stepsMax;
+        StepsLeft = stepsMax;
     }
 
     /// <summary>The matcher has used all its steps. From then on, <see cref="Matches"/> returns false even for a matching text.</summary>
     public bool IsOutOfSteps { get; private set; }
+
+    /// <summary>A caller whose patterns share one limit sets it before each text.</summary>
+    public long StepsLeft { get; set; }
 
     public bool Matches(string text)
     {
@@ -94,19 +96,19 @@ internal sealed class PatternMatcher
     /// </summary>
     private bool TryAdvance(int before, int character)
     {
-        IsOutOfSteps = _stepsLeft <= 0;
+        IsOutOfSteps = StepsLeft <= 0;
         if (IsOutOfSteps)
             return false;
         _pass++;
         while (_current.TryPop(out var state))
         {
-            _stepsLeft -= state.Anchor is null ? 1 : AnchorSteps;
+            StepsLeft -= state.Anchor is null ? 1 : AnchorSteps;
             if (state.LastVisitedPass == _pass)
                 continue;
             state.LastVisitedPass = _pass;
             if (state.Characters is { } characters)
             {
-                _stepsLeft -= characters.Steps;
+                StepsLeft -= characters.Steps;
                 if (character != PatternState.NoCharacter && characters.Contains(character))
                     _following.Push(state.Next!);
             }

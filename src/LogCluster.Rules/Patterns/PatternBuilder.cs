@@ -1,4 +1,4 @@
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>
 /// Builds the states of one part of a pattern, and returns its start state. The automaton is built backwards: <paramref name="next"/> is

@@ -1,8 +1,8 @@
 using System.Buffers;
 using System.Globalization;
-using static LogCluster.Coordinators.Patterns.PatternState;
+using static LogCluster.Rules.Patterns.PatternState;
 
-namespace LogCluster.Coordinators.Patterns;
+namespace LogCluster.Rules.Patterns;
 
 /// <summary>
 /// Reads the structure of a pattern: alternatives, groups, flags, repetitions and anchors. Throws <see cref="FormatException"/> for a
