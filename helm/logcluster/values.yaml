@@ -164,6 +164,12 @@ amqp:
   # The type of that Service: ClusterIP, NodePort or LoadBalancer.
   service: ClusterIP
 
+schemaRegistry:
+  # Serves the schema registry at the Service NAME-schemas, on port 8081. It asks for a login if any listener does.
+  enabled: false
+  # Serves it over HTTPS, with the certificate of the nodes.
+  tls: false
+
 networkPolicy:
   # Allows connections to the nodes only from each other, and from the peers below.
   enabled: false

@@ -4,6 +4,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Groups;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Nodes;
+using LogCluster.Admin.Registry;
 using LogCluster.Admin.Security;
 using LogCluster.Admin.Topics;
 using LogCluster.Admin.Transactions;
@@ -40,6 +41,8 @@ public sealed class AdminClient : IDisposable
         Lag = new(Cluster, Groups, Commits, Offsets);
         Notes = new(Cluster);
         Backups = new(Cluster);
+        Registry = access.Registry is { } other ? new(other) : RegistryClient.Of(Cluster);
+        Schemas = new(Registry, access.Time);
         Holds = new(Cluster, Groups, Notes, Configs);
     }
 
@@ -81,6 +84,10 @@ public sealed class AdminClient : IDisposable
     public NotesClient Notes { get; }
 
     public BackupClient Backups { get; }
+
+    public RegistryClient Registry { get; }
+
+    public RecordSchemas Schemas { get; }
     internal HoldClient Holds { get; }
 
     public void Dispose() => Cluster.Dispose();

@@ -11,6 +11,7 @@ public static class LogClusterBuilderExtensions
     private const int InternalPort = 19092;
     private const int AmqpPort = 5672;
     private const int ManagementPort = 15672;
+    private const int RegistryPort = 8081;
     private const int ConsolePort = 9292;
     private const string ConsoleEndpoint = "console";
     private const string ConsolePrefix = "LOGCLUSTER_LOGCLUSTER_CONSOLE_";
@@ -104,6 +105,21 @@ public static class LogClusterBuilderExtensions
             .WithEnvironment("LOGCLUSTER_AMQP_MANAGEMENT_LISTENER", $"0.0.0.0:{Text(ManagementPort)}");
         // It inherits the health check of its parent. With the same check twice, it would never become healthy.
         return builder.ApplicationBuilder.AddResource(new LogClusterAmqpResource(name, node));
+    }
+
+    /// <summary>Also serves the schema registry, on the endpoint <c>schemas</c>. Call it once.</summary>
+    /// <param name="builder">The LogCluster resource.</param>
+    /// <param name="port">The port on the host; null for a free one.</param>
+    /// <returns>The resource, for further calls.</returns>
+    public static IResourceBuilder<LogClusterResource> WithSchemaRegistry(
+        this IResourceBuilder<LogClusterResource> builder,
+        int? port = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        return builder
+            .WithHttpEndpoint(port, RegistryPort, name: "schemas")
+            .WithEnvironment("LOGCLUSTER_SCHEMA_REGISTRY_LISTENER", $"0.0.0.0:{Text(RegistryPort)}");
     }
 
     /// <summary>Makes the console ask for a login through OpenID Connect. The ports for clients stay open.</summary>

@@ -202,6 +202,10 @@ public sealed class BrokerNode(
     public Task<ManagementResponse> ManageAmqpAsync(ManagementRequest request) =>
         _replicas!.Amqp.ManageAsync(request with { Listeners = AmqpAddresses });
 
+    /// <summary>Serves a call of the schema registry, on a broker that has started. Thread-safe.</summary>
+    public Task<RegistryReply> CallRegistryAsync(Caller caller, RegistryCall call) =>
+        _replicas!.Schemas.ServeAsync(caller, call, isForwarded: false);
+
     /// <inheritdoc cref="NodeAmqp.Outage"/>
     public string? AmqpOutage => _replicas?.Amqp.Outage;
 
@@ -507,6 +511,7 @@ public sealed class BrokerNode(
         var disconnected = _service?.StopAsync();
         _replicas?.Tiering?.Dispose();
         _replicas?.Backup.Dispose();
+        _replicas?.Schemas.Dispose();
         if (_replicas is not null)
             await _replicas.Amqp.AbortWaitsAsync();
         if (_controllerServer is not null)

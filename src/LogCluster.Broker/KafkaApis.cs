@@ -88,6 +88,7 @@ internal sealed class KafkaApis(
                 new ControllerPrograms(quorum, runtime),
                 replicas.Amqp.ManageForToolAsync,
                 replicas.Backup.ServeAsync,
+                replicas.Schemas.ServeAsync,
                 clusterId,
                 isController
             ),

@@ -71,7 +71,8 @@ internal sealed partial class NodeReplicas : IDisposable
         Tiering = bucket is var (place, store) ? new NodeTiering(node, place, store) : null;
         Backup = new NodeBackup(node, openStore);
         INodePart[] tiering = Tiering is null ? [] : [Tiering];
-        _parts = [Groups, Transactions, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeUpkeep(node, changed, Live)];
+        Schemas = new NodeSchemas(node);
+        _parts = [Groups, Transactions, Schemas, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeUpkeep(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }
@@ -91,6 +92,8 @@ internal sealed partial class NodeReplicas : IDisposable
     public NodeAmqp Amqp { get; }
 
     public NodeBackup Backup { get; }
+
+    public NodeSchemas Schemas { get; }
 
     /// <summary>Null on a node without a bucket.</summary>
     public NodeTiering? Tiering { get; }

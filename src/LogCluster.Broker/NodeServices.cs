@@ -57,7 +57,14 @@ internal sealed class NodeServices
             partition => replicas.Exchanges.Led.Find(partition)?.PendingBytes ?? 0,
             runtime.Logging.Of(LogArea.Storage)
         );
-        Produce = new(context, replicas.Transactions.Verifier, new(metadata, Partitions, runtime), headroom, replicas.Live);
+        Produce = new(
+            context,
+            replicas.Transactions.Verifier,
+            new(metadata, Partitions, runtime),
+            headroom,
+            replicas.Live,
+            replicas.Schemas
+        );
         Records = context;
         foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
             producer.Open(ProduceOver, new(context));
@@ -65,6 +72,24 @@ internal sealed class NodeServices
         replicas.Tiering?.Open(ProduceOver, Topics, settings.MakesItsOwnCluster);
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
         Listeners = new(runtime, Gate, Quotas);
+        replicas.Schemas.Open(
+            (reads, calls) =>
+                new(
+                    config,
+                    replicas.Live,
+                    runtime,
+                    metadata,
+                    replicas.Partitions,
+                    authorizer,
+                    Topics,
+                    Controller,
+                    replicas.Groups.Coordinator,
+                    Gate,
+                    reads,
+                    calls,
+                    settings.MakesItsOwnCluster
+                )
+        );
         Fetch = new(
             context,
             new(replicas.Replication.Quotas, runtime.Budgets.InterBroker, nearby, Gate),

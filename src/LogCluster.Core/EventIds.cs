@@ -39,6 +39,9 @@ public static class EventIds
     public const int LimitReached = 1035;
     public const int GroupMemoryShort = 1036;
     public const int RabbitInstallationIncomplete = 1037;
+    public const int RegistryStarted = 1050;
+    public const int RegistryFailed = 1051;
+    public const int SchemaRecordsSkipped = 1052;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
     public const int ControllerElected = 2001;

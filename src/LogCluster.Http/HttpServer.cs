@@ -43,8 +43,10 @@ public sealed class HttpServer : IAsyncDisposable
             kestrel.Limits.MaxRequestBodySize = limits.BodyBytesMax;
         });
         builder.WebHost.UseSockets(transport =>
-            transport.CreateBoundListenSocket = address => _sockets.First(socket => address.Equals(socket.LocalEndPoint))
-        );
+        {
+            transport.CreateBoundListenSocket = address => _sockets.First(socket => address.Equals(socket.LocalEndPoint));
+            transport.MaxReadBufferSize = limits.ReadAheadBytesMax;
+        });
         App = builder.Build();
         App.Use(
             async (context, next) =>
@@ -146,4 +148,8 @@ public sealed class HttpServer : IAsyncDisposable
 public sealed record HttpEndpoint(PeerAddress Address, IHttpLogin Login, HttpsConnections? Tls = null);
 
 /// <summary>The limits of an <see cref="HttpServer"/>. Those for bytes apply to each request.</summary>
-public sealed record HttpLimits(int ConnectionsMax, int HeaderBytesMax, int BodyBytesMax);
+public sealed record HttpLimits(int ConnectionsMax, int HeaderBytesMax, int BodyBytesMax)
+{
+    /// <summary>How much a connection receives before its request reads it. The default is Kestrel's.</summary>
+    public int ReadAheadBytesMax { get; init; } = 1 << 20;
+}

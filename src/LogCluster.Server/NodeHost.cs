@@ -34,6 +34,7 @@ internal static class NodeHost
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
             ManagementPort.AddressOf(config);
+            RegistryPort.AddressOf(config);
             var rabbit = config.AmqpListeners is [] ? null : RabbitImage.Find(Environment.GetEnvironmentVariables(), hasAmqp: true);
             rabbit?.LogUnserved(config, log.Loggers);
             await using var http = HttpSide.Create(config, log);
@@ -77,7 +78,7 @@ internal static class NodeHost
     }
 
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
-    /// <param name="managed">Completes when the management API listens, so a container is not healthy before.</param>
+    /// <param name="managed">Completes when the HTTP APIs listen, so a container is not healthy before.</param>
     private static async Task<int> RunAsync(
         BrokerNode node,
         NodeConfig config,
@@ -109,12 +110,14 @@ internal static class NodeHost
 
         await ended;
         var management = await ManagementPort.StartAsync(node, config);
+        var registry = await RegistryPort.StartAsync(node, config);
         managed.SetResult();
         var addresses = string.Join(", ", node.Addresses.Select(listener => $"{listener.Name}://{listener.Address}"));
         Say($"LogCluster {ServerVersion.Text} is ready on {addresses} (node {node.Self}, data in {node.DataDirectory})");
         if (advice is not null)
             Say(advice);
         await using (management)
+        await using (registry)
         await using (await NodeConsole.StartAsync(node, config, ServerVersion.Text))
         {
             if (await Task.WhenAny(signals.First, node.Failed) == node.Failed)

@@ -48,7 +48,7 @@ internal static class Program
         var config = Load(commandLine, dev, out fault);
         if (config is not null && dev is not null)
         {
-            dev = DevAmqp.AddTo(dev, config, Console.Out);
+            dev = DevPorts.AddTo(dev, config, Console.Out);
             config = Load(commandLine, dev, out fault);
         }
 

@@ -34,6 +34,9 @@ internal sealed class ClusterSetup
         _fixed["socket.request.max.bytes"] = $"{new TcpNetworkOptions().FrameBytesMax}";
         _fixed["inter.broker.listener.name"] = "BROKER";
         _fixed["controller.listener.names"] = "CONTROLLER";
+        // This only turns the registry on: the cluster has one port for all its nodes.
+        if (options.UseSchemaRegistry)
+            _fixed[RegistryCall.ListenerKey] = "127.0.0.1:0";
         if (options.Users.Count > 0)
         {
             _fixed["sasl.enabled.mechanisms"] = "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN";

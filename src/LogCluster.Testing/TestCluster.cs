@@ -16,6 +16,8 @@ public sealed class TestCluster : IAsyncDisposable
     private readonly List<TestNode> _nodes = [];
     private readonly ClusterSetup _setup;
     private readonly ClusterWaits _waits;
+    private RegistryFront? _registry;
+    private string? _registryUrl;
 
     private TestCluster(TestClusterOptions options) => (_setup, _waits) = (new(options), new(_nodes, options.Timeout));
 
@@ -26,6 +28,12 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
     public string BootstrapServersForContainers =>
         string.Join(',', _nodes.Select(node => _setup.AddressesForContainers(node.Machine).Kafka));
+
+    /// <summary>
+    /// The value for <c>schema.registry.url</c>, which works while any node is killed. It has no TLS. Users log in with their passwords.
+    /// </summary>
+    /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.UseSchemaRegistry"/> is not set.</exception>
+    public string SchemaRegistryUrl => _registryUrl ?? throw new InvalidOperationException("Set TestClusterOptions.UseSchemaRegistry.");
 
     /// <summary>The nodes, in the order of their ids.</summary>
     public IReadOnlyList<TestNode> Nodes => _nodes;
@@ -72,6 +80,12 @@ public sealed class TestCluster : IAsyncDisposable
 
             await Task.WhenAll(cluster._nodes.Select(node => node.RestartAsync(cancellation)));
             await cluster._waits.ForBrokersAsync(cancellation);
+            if (options.UseSchemaRegistry)
+            {
+                cluster._registry = new(options, cluster._nodes);
+                cluster._registryUrl = await cluster._registry.StartAsync();
+            }
+
             return cluster;
         }
         catch
@@ -201,6 +215,10 @@ public sealed class TestCluster : IAsyncDisposable
     public ValueTask DisposeAsync()
     {
         _waits.Close();
-        return new(Task.Run(() => Task.WhenAll(_nodes.Select(node => node.RemoveAsync()))));
+        return new(
+            Task.Run(() =>
+                Task.WhenAll(_nodes.Select(node => node.RemoveAsync()).Append(_registry?.DisposeAsync().AsTask() ?? Task.CompletedTask))
+            )
+        );
     }
 }

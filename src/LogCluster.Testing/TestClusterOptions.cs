@@ -11,6 +11,9 @@ public sealed class TestClusterOptions
     /// <summary>Whether clients must use TLS. <see cref="TestCluster.CaCertificatePem"/> has the certificate to trust.</summary>
     public bool UseTls { get; init; }
 
+    /// <summary>Whether the cluster has a schema registry, at <see cref="TestCluster.SchemaRegistryUrl"/>.</summary>
+    public bool UseSchemaRegistry { get; init; }
+
     /// <summary>Passwords by user name. With any entry, clients must log in: with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN.</summary>
     public IDictionary<string, string> Users { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
 

@@ -27,6 +27,8 @@ public sealed class TestNode
 
     internal Machine Machine { get; }
 
+    internal NodeProcess? Process => _process;
+
     /// <summary>Neither killed, paused nor cut off.</summary>
     internal bool IsAvailable => _process is { Scheduler.IsPaused: false } && !Machine.IsCutOff;
 

@@ -22,6 +22,7 @@ public static class Advice
             {
                 AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable =>
                     $"{e.Message} See: logctl health",
+                AdminFault.NoRegistry => $"{e.Message} To use another one: --schema-registry URL",
                 AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
                 AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
                 AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>

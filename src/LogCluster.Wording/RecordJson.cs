@@ -23,6 +23,8 @@ public static class RecordJson
         WriteBytes(json, record.Key, bytes);
         json.WritePropertyName("value");
         WriteBytes(json, record.Value, bytes);
+        WriteContent(json, "key", record.KeyContent);
+        WriteContent(json, "value", record.ValueContent);
         json.WriteStartArray("headers");
         foreach (var (name, value) in record.Headers)
         {
@@ -72,6 +74,19 @@ public static class RecordJson
             JsonValueKind.String => bytes == BytesInJson.Base64 ? value.GetBytesFromBase64() : Encoding.UTF8.GetBytes(value.GetString()!),
             _ => value.GetProperty("base64").GetBytesFromBase64(),
         };
+
+    /// <summary>It stands beside the bytes, so that the line can still be produced as it was.</summary>
+    private static void WriteContent(Utf8JsonWriter json, string part, SchemaContent? content)
+    {
+        if (content is null)
+            return;
+        json.WriteString($"{part}Schema", content.Schema);
+        json.WritePropertyName(content.Json is null ? $"{part}Error" : $"{part}Decoded");
+        if (content.Json is null)
+            json.WriteStringValue(content.Fault);
+        else
+            json.WriteRawValue(content.Json, skipInputValidation: true);
+    }
 
     private static void WriteBytes(Utf8JsonWriter json, byte[]? value, BytesInJson bytes)
     {

@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Search;
 
@@ -16,6 +17,11 @@ public static class TraceText
                 $"by group {s.Group}, "
                     + $"which {(s.Committed is null ? "has no commit there" : $"is at offset {s.Committed}")}{Attempts(s.Attempts)}"
             ),
+            TraceStep.Decoded { Value.Json: { } json } s => (
+                "decoded",
+                $"with schema {s.Value.Schema}: {Excerpt.Of(Encoding.UTF8.GetString(json))}"
+            ),
+            TraceStep.Decoded s => ("not decoded", $"with schema {s.Value.Schema}: {s.Value.Fault}"),
             TraceStep.Pending s => ("pending", $"{s.State}; it is due at {TimeText.ToIso(s.DueMs)}"),
             _ => ("not checked", ((TraceStep.Unchecked)step).Reason),
         };

@@ -79,6 +79,8 @@ internal static class AcceptedDifferences
         new(ApiKey.DescribeConfigs, "", "flush.policy]", OwnConfig),
         new(ApiKey.DescribeConfigs, "", "Configs.Count", OwnConfig),
         new(ApiKey.CreateTopics, "", "flush.policy]", OwnConfig),
+        new(ApiKey.DescribeConfigs, "", "[schema.", OwnConfig),
+        new(ApiKey.CreateTopics, "", "schema.validation.", OwnConfig),
         new(ApiKey.CreateTopics, "", "Configs.Count", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "logcluster.", OwnConfig),
         new(ApiKey.DescribeConfigs, "a broker", "[super.users]", OwnConfig),

@@ -32,6 +32,7 @@ if (options.Nodes > 0)
 var source = new FrameSource();
 Console.WriteLine($"seed {options.Seed}, {source.Count} golden requests, {options.Seconds} seconds");
 using var logins = new LoginCheck(source);
+var schemas = new SchemaFuzzer(source.Mutate);
 var clock = Stopwatch.StartNew();
 long frames = 0,
     decoded = 0;
@@ -42,6 +43,12 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
     if (loginFault is not null)
     {
         Console.WriteLine($"FAULT before a login with --seed {seed}: {loginFault}");
+        return 1;
+    }
+
+    if (seed % SchemaFuzzer.SeedsPerRun == 1 && schemas.Run(new Random(seed)) is { } schemaFault)
+    {
+        Console.WriteLine($"FAULT of a schema with --seed {seed}: {schemaFault}");
         return 1;
     }
 
@@ -59,6 +66,7 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
 
 Console.WriteLine(
     $"{frames} frames, {decoded} decoded, {frames - decoded} refused; {frames / LoginCheck.SeedsPerRun} hostile logins; "
+        + $"{frames / SchemaFuzzer.SeedsPerRun} damaged schemas; "
         + $"at most {dearest:F1} bytes allocated for a byte beyond {FrameCheck.AllocatedBytesFixedMax}"
 );
 return 0;

@@ -59,7 +59,7 @@ public sealed class DevTests : IDisposable
     public async Task A_busy_port_for_AMQP_is_a_warning_and_the_next_node_serves_the_next_port()
     {
         const int AmqpOffset = 5672 - 9092;
-        var port = Ports.Free(AmqpOffset, AmqpOffset + 1, 1, 100, 101, 200, 201);
+        var port = Ports.Free(AmqpOffset, AmqpOffset + 1, 1, 100, 101, 200, 201, 8081 - 9092, 8082 - 9092);
         using var taken = new TcpListener(IPAddress.Loopback, port + AmqpOffset);
         taken.Start();
         using var dev = new RunningNodes(_directory, $"logcluster dev --port {port} --nodes 2");
@@ -77,7 +77,7 @@ public sealed class DevTests : IDisposable
     [Fact]
     public async Task With_a_default_user_the_advice_names_no_guest_and_says_how_logctl_logs_in()
     {
-        var port = Ports.Free(5672 - 9092, 200);
+        var port = Ports.Free(5672 - 9092, 200, 8081 - 9092);
         using var dev = new RunningNodes(
             _directory,
             $"export RABBITMQ_DEFAULT_USER=app RABBITMQ_DEFAULT_PASS=secret; logcluster dev --port {port}"

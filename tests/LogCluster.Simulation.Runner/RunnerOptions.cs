@@ -40,6 +40,7 @@ internal sealed record RunnerOptions(
         ("reassignments", 40),
         ("tiering", 40),
         ("backup", 40),
+        ("schemas", 40),
     ];
 
     /// <summary>The scenarios that run if the user names none.</summary>

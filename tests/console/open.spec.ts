@@ -265,6 +265,28 @@ test("an AMQP queue is helped past its poison message, which comes back after th
   await isClosed;
 });
 
+test("a subject shows its changes, and a record of its topic is decoded, edited and encoded", async ({ page }) => {
+  cluster.startAlone(...quickGroups, "schema.registry.listener=127.0.0.1:0");
+  await cluster.waitFor(/The console listens/);
+  await cluster.logctl("topics create orders");
+  for (const more of ["", "int32 count = 2;"])
+    await cluster.logctl(
+      "schemas register orders-value - --type protobuf",
+      `syntax = "proto3"; message Order { string item = 1; ${more} }`,
+    );
+  await cluster.logctl("produce orders --value-schema latest", '{"item":"tea","count":2}');
+  await page.goto("/schemas");
+  await page.getByRole("link", { name: "orders-value" }).click();
+  await expect(page.locator("ins")).toHaveText("+ int32 count = 2;");
+  await expect(rows(page, "Topics")).toHaveText(["orders"]);
+  await inspect(page, "subject");
+  await page.goto("/topics/orders?record=0:0");
+  await expect(dialog(page)).toContainText('"item": "tea"');
+  await button(page, "Edit a copy").click();
+  await submit(page, "Send", { Value: '{"item":"rice"}' });
+  await expect.poll(() => cluster.logctl("consume orders")).toContain('{"item":"rice","count":0}');
+});
+
 test("a running group is helped past its poison record, which is then retried alone", async ({ page }) => {
   cluster.startAlone(...quickGroups);
   await cluster.waitFor(/The console listens/);

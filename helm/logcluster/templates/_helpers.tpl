@@ -205,6 +205,9 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- if and $isBroker ($root.Values.schemaRegistry).enabled -}}
+{{- $_ := set $own "schema.registry.listener" (print (ternary "" "https://" (not $root.Values.schemaRegistry.tls)) "0.0.0.0:8081") -}}
+{{- end -}}
 {{- with and $isBroker (include "logcluster.amqp" $root | fromYaml) -}}
 {{- $_ := set $own "amqp.listeners" (printf "%s://:%v" (upper $root.Values.amqp.listener) .ports.amqp) -}}
 {{- if .ports.management -}}

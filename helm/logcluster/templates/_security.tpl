@@ -14,6 +14,7 @@
 {{/* The Secret with the certificate of the nodes; empty without any TLS. */}}
 {{- define "logcluster.tlsSecret" -}}
 {{- $isUsed := or (ne .Values.security.betweenNodes "plain") (and (.Values.console).enabled (eq (toString .Values.console.tls) "true")) -}}
+{{- $isUsed = or $isUsed (and (.Values.schemaRegistry).enabled .Values.schemaRegistry.tls) -}}
 {{- range .Values.listeners }}{{ $isUsed = or $isUsed .tls }}{{ end -}}
 {{- if $isUsed }}{{ .Values.tls.secret | default (printf "%s-tls" (include "logcluster.name" .)) }}{{ end -}}
 {{- end }}

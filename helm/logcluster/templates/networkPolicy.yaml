@@ -14,6 +14,9 @@ spec:
         - {port: {{ .port }}}
         {{- end }}
         - {port: 9464}
+        {{- if (.Values.schemaRegistry).enabled }}
+        - {port: 8081}
+        {{- end }}
         {{- range (include "logcluster.amqp" . | fromYaml).ports }}
         - {port: {{ . }}}
         {{- end }}

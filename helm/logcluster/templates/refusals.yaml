@@ -30,6 +30,9 @@
 {{- if and ($.Values.amqp).listener (or (eq .name "amqp") (has (int .port) (list 5671 5672 15671 15672))) }}
 {{- fail (printf "Listener %s needs another name or port: AMQP has the name amqp and RabbitMQ's ports." .name) }}
 {{- end }}
+{{- if and ($.Values.schemaRegistry).enabled (or (eq .name "schemas") (eq (int .port) 8081)) }}
+{{- fail (printf "Listener %s needs another name or port: the schema registry has the name schemas and the port 8081." .name) }}
+{{- end }}
 {{- if has (int .port) (list 9091 9093 9464) }}
 {{- fail (printf "Listener %s cannot have the port %v: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
 {{- end }}

@@ -19,6 +19,7 @@ public enum AdminFault
     NoController,
     NoTransactionCoordinator,
     NoProducerId,
+    NoRegistry,
     InSyncReplicaLost,
     DamagedRecords,
     MovesUnfinished,

@@ -29,6 +29,9 @@ public sealed record ClusterAccess(
     /// <summary>Limits how fast the client reads records; null for no limit.</summary>
     public ReadThrottle? Throttle { get; init; }
 
+    /// <summary>Reaches another schema registry; null for the cluster's own.</summary>
+    public Func<RegistryCall, Task<RegistryReply>>? Registry { get; init; }
+
     /// <summary>
     /// Looks a host up within <see cref="Timeout"/>; false if it has no address. A short timeout for a node must begin after this, or a
     /// slow name server would make the node look dead.

@@ -128,13 +128,23 @@ public static class MigrationCheck
 
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)
     {
-        var settings = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "flush.policy", AmqpQueueKey);
+        var settings = await admin.Configs.ReadTopicsAsync(
+            metadata.Topics.Keys,
+            "flush.policy",
+            AmqpQueueKey,
+            "schema.validation.key",
+            "schema.validation.value"
+        );
         // One line speaks for all topics of AMQP, and for the states of queues, whose flush policy its first durable queue sets.
         var ofAmqp = settings.Where(config => config is (_, AmqpQueueKey, not "")).Select(config => config.Topic).ToList();
         if (metadata.Topics.ContainsKey(AmqpTopology))
             ofAmqp.AddRange([AmqpTopology, ShareStates]);
         var journaled = settings.Where(config => config.Value == "group").ExceptBy(ofAmqp, config => config.Topic, StringComparer.Ordinal);
-        List<Finding> found = [.. journaled.Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key))];
+        var demands = settings.Where(config => config.Value is "id" or "full");
+        List<Finding> found =
+        [
+            .. journaled.Concat(demands).Select(config => new Finding.OwnSetting(ResourceName.Topic(config.Topic), config.Key)),
+        ];
         foreach (var group in (await admin.Groups.ListAsync()).Select(group => ResourceName.Group(group.Group)))
         {
             var configs = await ConfigClient.ReadAllAsync(await admin.Cluster.AnyAsync(), group, OwnGroupKeys);

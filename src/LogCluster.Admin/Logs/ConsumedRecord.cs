@@ -18,6 +18,18 @@ public sealed record ConsumedRecord(
     /// <summary>The producer that wrote the record; null unless it was idempotent.</summary>
     public (long Id, short Epoch, bool IsTransactional)? Producer { get; init; }
 
+    /// <summary>Null unless the record was decoded, and its key names a schema.</summary>
+    public SchemaContent? KeyContent { get; init; }
+
+    /// <summary>The same for its value.</summary>
+    public SchemaContent? ValueContent { get; init; }
+
+    /// <summary>The key for people: its JSON if it was decoded, and otherwise its bytes.</summary>
+    public byte[]? ReadableKey => KeyContent?.Json ?? Key;
+
+    /// <summary>The same for the value.</summary>
+    public byte[]? ReadableValue => ValueContent?.Json ?? Value;
+
     /// <summary>The place of the record, as TOPIC:PARTITION:OFFSET.</summary>
     public string Address => $"{Partition.Topic}:{Partition.Partition}:{Offset}";
 
@@ -51,3 +63,7 @@ public sealed record ConsumedRecord(
     public int SizeBytes =>
         (Key?.Length ?? 0) + (Value?.Length ?? 0) + Headers.Sum(header => header.Key.Length + (header.Value?.Length ?? 0));
 }
+
+/// <summary>A key or a value that names a schema: its JSON in UTF-8, or else the reason why it does not decode.</summary>
+/// <param name="Schema">The id or the GUID.</param>
+public sealed record SchemaContent(string Schema, byte[]? Json, string? Fault = null);

@@ -38,8 +38,9 @@ public static class EarlierPage
         {
             readCount++;
             var last = found[record.Partition];
-            if (filter?.Matches(record) != false)
-                last.Enqueue((record.Offset, shorten(record)));
+            var decoded = await admin.Schemas.DecodeAsync(record);
+            if (filter?.Matches(decoded) != false)
+                last.Enqueue((record.Offset, shorten(decoded)));
             if (last.Count > share)
                 next[record.Partition] = last.Dequeue().Offset + 1;
         }

@@ -42,9 +42,11 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
         await foreach (var record in fetcher.ReadAsync(cancellation).Where(record => record.Offset < fetcher.Ends[record.Partition]))
         {
             readCount++;
-            if (filter.Matches(record))
+            var decoded = await admin.Schemas.DecodeAsync(record);
+            if (filter.Matches(decoded))
             {
-                records.Add(record);
+                records.Add(decoded);
+                bytes += (decoded.KeyContent?.Json?.Length ?? 0) + (decoded.ValueContent?.Json?.Length ?? 0);
                 bytes += record.SizeBytes + ReadThrottle.RecordOverheadBytes;
                 counts[record.Partition]++;
                 if (counts[record.Partition] == share)

@@ -4,6 +4,7 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
+using LogCluster.Admin.Registry;
 using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Search;
@@ -13,8 +14,10 @@ public sealed class RecordSearch
 {
     private readonly RecordFetcher _fetcher;
     private readonly RecordFilter _filter;
+    private readonly RecordSchemas _schemas;
 
-    private RecordSearch(RecordFetcher fetcher, RecordFilter filter) => (_fetcher, _filter) = (fetcher, filter);
+    private RecordSearch(RecordFetcher fetcher, RecordFilter filter, RecordSchemas schemas) =>
+        (_fetcher, _filter, _schemas) = (fetcher, filter, schemas);
 
     public IReadOnlyCollection<TopicPartition> Partitions => _fetcher.Positions.Keys;
 
@@ -34,7 +37,7 @@ public sealed class RecordSearch
         RecordFilter filter,
         OffsetPosition? from = null,
         OffsetPosition? to = null
-    ) => new(await admin.Records.OpenAsync(partitions, from, to, isCommittedOnly: false), filter);
+    ) => new(await admin.Records.OpenAsync(partitions, from, to, isCommittedOnly: false), filter, admin.Schemas);
 
     /// <summary>Returns the matching records, in the order of each partition.</summary>
     /// <param name="onRead">Called for each record, also if it does not match.</param>
@@ -44,7 +47,7 @@ public sealed class RecordSearch
         {
             ReadCount++;
             onRead();
-            if (_filter.Matches(record))
+            if (_filter.Matches(await _schemas.DecodeAsync(record)))
                 yield return record;
         }
     }
@@ -78,11 +81,20 @@ public sealed partial record RecordFilter
     public IReadOnlyList<JsonCondition> Fields { get; init; } = [];
 
     public bool Matches(ConsumedRecord record) =>
-        (Key is null || (record.Key is not null && Key.AsSpan().SequenceEqual(record.Key)))
+        (Key is null || (record.Key is not null && Key.AsSpan().SequenceEqual(record.Key)) || IsKey(record.KeyContent?.Json))
         && (Id is null || HasHeader(record, IdHeaders.Contains, Id))
-        && (Text is null || HasText(record.Key) || HasText(record.Value) || record.Headers.Any(header => HasText(header.Value)))
+        && (
+            Text is null
+            || HasText(record.ReadableKey)
+            || HasText(record.ReadableValue)
+            || record.Headers.Any(header => HasText(header.Value))
+        )
         && Headers.All(wanted => HasHeader(record, name => name == wanted.Key, wanted.Value))
-        && (Fields.Count == 0 || HasFields(record.Value));
+        && (Fields.Count == 0 || HasFields(record.ReadableValue));
+
+    /// <summary>A decoded string also matches without its quotes.</summary>
+    private bool IsKey(byte[]? json) =>
+        json is not null && (Key.AsSpan().SequenceEqual(json) || (json is [(byte)'"', ..] && JsonElement.Parse(json).ValueEquals(Key)));
 
     private static bool HasHeader(ConsumedRecord record, Func<string, bool> isNamed, string value) =>
         record.Headers.Any(header => isNamed(header.Key) && Encoding.UTF8.GetString(header.Value ?? []) == value);

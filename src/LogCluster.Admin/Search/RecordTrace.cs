@@ -51,6 +51,8 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
             if (next == CopiesMax)
                 return [.. steps, new TraceStep.Unchecked(record, $"the trace ends after {CopiesMax} copies")];
             steps.Add(await WrittenAsync(record));
+            if (next == 0 && await admin.Schemas.DecodeAsync(record) is { ValueContent: { } content })
+                steps.Add(new TraceStep.Decoded(record, content));
             await AddGroupsAsync(record, steps);
             foreach (var topic in await FindTargetsAsync(record, steps))
                 await TryAsync(record, steps, async () =>
@@ -198,6 +200,9 @@ public abstract record TraceStep(ConsumedRecord Record)
 {
     /// <param name="IsCommitted">Null while its transaction, or an earlier one, is open.</param>
     public sealed record Written(ConsumedRecord Record, string? TransactionalId, bool? IsCommitted) : TraceStep(Record);
+
+    /// <summary>The value names a schema.</summary>
+    public sealed record Decoded(ConsumedRecord Record, SchemaContent Value) : TraceStep(Record);
 
     /// <param name="Attempts">Of a share group; 0 if they are unknown.</param>
     public sealed record Read(ConsumedRecord Record, string Group, bool HasPassed, long? Committed, int Attempts) : TraceStep(Record);

@@ -6,6 +6,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Replication.Quorum;
+using LogCluster.Rules;
 
 namespace LogCluster.KafkaApi.Cluster;
 
@@ -15,6 +16,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// </summary>
 /// <param name="manageAmqp">Serves a call of the management API of AMQP, given its method, its path and its body.</param>
 /// <param name="serveBackup">Authorizes and serves a call about backups.</param>
+/// <param name="callRegistry">Serves a call of the schema registry, and learns whether another node has forwarded it.</param>
 public sealed class DescribeClusterHandler(
     MetadataCache metadata,
     RaftDriver raft,
@@ -23,6 +25,7 @@ public sealed class DescribeClusterHandler(
     ControllerPrograms programs,
     Func<Caller, string, string, ReadOnlyMemory<byte>, Task<(int Status, ReadOnlyMemory<byte> Json)>> manageAmqp,
     Func<Sender, DescribeClusterRequest, Task<byte[]>> serveBackup,
+    Func<Caller, RegistryCall, bool, Task<RegistryReply>> callRegistry,
     string clusterId,
     bool isController
 ) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
@@ -49,6 +52,7 @@ public sealed class DescribeClusterHandler(
             return new() { ClusterId = clusterId, Backup = await serveBackup(context.Sender, request) };
         // The buffer of the request goes back at the first wait. A body that is cut off here is refused, since it is no JSON.
         var body = request.AmqpBody[..Math.Min(request.AmqpBody.Length, AmqpBodyBytesMax)].ToArray();
+        var registryBody = request.RegistryBody[..Math.Min(request.RegistryBody.Length, RegistryCall.BodyBytesMax + 1)].ToArray();
         var response = new DescribeClusterResponse { EndpointType = EndpointTypeIn(context.Version), ClusterId = clusterId };
         if (request.IncludeClusterAuthorizedOperations)
             response.ClusterAuthorizedOperations = context.Access.OperationsOn(Resource.Cluster);
@@ -66,8 +70,19 @@ public sealed class DescribeClusterHandler(
             (response.AmqpStatus, response.AmqpJson) = await manageAmqp(context.Caller, "GET", request.AmqpPath, default);
         else if (request.AmqpChange.Split(' ', 2) is [var method, var path])
             (response.AmqpStatus, response.AmqpJson) = await manageAmqp(context.Caller, method, path, body);
+        if (!isController && request.RegistryCall.Split(' ', 2) is [var verb, var target])
+            (response.RegistryStatus, response.RegistryJson) = await CallRegistryAsync(
+                new(verb, target, registryBody),
+                request.RegistryCaller,
+                context
+            );
         return response;
     }
+
+    private Task<RegistryReply> CallRegistryAsync(RegistryCall call, string onBehalfOf, RequestContext context) =>
+        Caller.TryParse(onBehalfOf) is { } origin && context.Access.IsNode
+            ? callRegistry(origin, call, true)
+            : callRegistry(context.Caller, call, false);
 
     private void AddBrokers(DescribeClusterResponse response, bool withFenced, RequestContext context)
     {

@@ -24,6 +24,8 @@ public static class NodeClientIds
         "amqp-links-",
         "amqp-writes-",
         "backup-",
+        "schema-reads-",
+        "schema-calls-",
         "stop check-",
     ];
 

@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Controllers;
 
@@ -57,8 +58,11 @@ public sealed class TopicService(
     public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
     {
         var access = authorizer.AccessOf(sender);
-        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero));
-        var denied = TakeDenied(request.Topics, topic => CheckDeletion(access, topic.Name, topic.TopicId));
+        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero) ?? KeepSchemas(name));
+        var denied = TakeDenied(request.Topics, topic =>
+            CheckDeletion(access, topic.Name, topic.TopicId)
+            ?? KeepSchemas(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId))
+        );
         var response = await DeleteAllowedAsync(request, CallOf(sender, ApiKey.DeleteTopics, version));
         foreach (var topic in response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None))
             authorizer.Audit.Changed(sender.Caller, sender.Request, $"deleted topic/{topic.Name}");
@@ -118,6 +122,14 @@ public sealed class TopicService(
             ? Fault.UnknownTopic
             : denial;
     }
+
+    private Fault? KeepSchemas(string? topic) =>
+        topic == RegistryCall.Topic && config.SchemaRegistryListener is { Length: > 0 }
+            ? new(
+                ErrorCode.InvalidRequest,
+                $"Without {topic} the registry would give its ids out again. Remove {RegistryCall.ListenerKey} first."
+            )
+            : null;
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
     {

@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.Storage;
 
 namespace LogCluster.Node.Partitions;
@@ -26,6 +27,8 @@ public static class TopicSettings
         // Without its records the segments in the bucket cannot be found. Ours have no keys, so a compacted one refuses them.
         var listsSegments = named.Name == TieredTopics.MetadataTopic;
         var isRestored = topic.RestoreSource is { Length: > 0 };
+        // The registry refuses a topic with retention, and must still have all ids when that is corrected.
+        var hasSchemas = named.Name == RegistryCall.Topic && node.SchemaRegistryListener is { Length: > 0 };
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -36,7 +39,7 @@ public static class TopicSettings
             IndexIntervalBytes = topic.IndexIntervalBytes,
             RetentionMs = isRestored ? -1 : topic.RetentionMs,
             RetentionBytes = isRestored ? -1 : topic.RetentionBytes,
-            DeletesByRetention = exchange is null && !listsSegments && topic.HasPolicy("delete"),
+            DeletesByRetention = exchange is null && !listsSegments && !hasSchemas && topic.HasPolicy("delete"),
             Compacts = compacts && !listsSegments && !isRestored,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
             MinCompactionLagMs = topic.MinCompactionLagMs,
@@ -64,6 +67,7 @@ public static class TopicSettings
             MessageBytesMax = topic.MaxMessageBytes,
             DecompressedRecordBytesMax = topic.MaxDecompressedMessageBytes,
             RequiresKeys = compacts,
+            ComparesStarts = DemandOf(topic) is not null,
         };
         return new PartitionSettings(log, validation, topic.MinInsyncReplicas)
         {
@@ -71,6 +75,7 @@ public static class TopicSettings
             IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image),
             IsRestoring = topic.RestoreIncomplete,
             SuspendsExpiry = isRestored,
+            Schemas = DemandOf(topic),
             ThrottledAsLeader = ReplicaThrottle.Of(topic.LeaderReplicationThrottledReplicas, self) is { } led
                 ? ThrottledPartitions.Of(led)
                 : ThrottledPartitions.All,
@@ -79,6 +84,15 @@ public static class TopicSettings
                 : ThrottledPartitions.All,
         };
     }
+
+    private static SchemaDemand? DemandOf(TopicConfigs topic) =>
+        topic is { SchemaValidationKey: "none", SchemaValidationValue: "none" }
+            ? null
+            : new(
+                Enum.Parse<SchemaValidation>(topic.SchemaValidationKey!, ignoreCase: true),
+                Enum.Parse<SchemaValidation>(topic.SchemaValidationValue!, ignoreCase: true),
+                string.Join(',', topic.SchemaValidationSubjects)
+            );
 
     /// <summary>A local retention of -2 is that of the whole log, and a lag of -1 is the local retention.</summary>
     private static TierConfig TierOf(TopicConfigs topic)

@@ -9,6 +9,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Records;
 
@@ -19,6 +20,7 @@ namespace LogCluster.Node.Records;
 /// <item>The client needs WRITE on each topic, and on its transactional id.</item>
 /// <item>The coordinator of a transaction verifies the partitions that do not know it yet (KIP-890).</item>
 /// <item>Each batch is appended, unless its topic is internal: only coordinators write there.</item>
+/// <item>A batch with a schema that this node does not know gets a second attempt, after the node has read the newest schemas.</item>
 /// <item><see cref="AcknowledgeAsync"/> waits for the replicas or the disk.</item>
 /// </list>
 /// It serves the partitions that this node leads. A <see cref="ProduceRouter"/> reaches those of any node.
@@ -28,7 +30,8 @@ public sealed class ProduceService(
     PartitionVerifier verifier,
     ProducerLimits limits,
     DiskHeadroom headroom,
-    LiveConfig config
+    LiveConfig config,
+    ISchemaGuard schemas
 )
 {
     /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
@@ -36,7 +39,7 @@ public sealed class ProduceService(
 
     /// <summary>
     /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
-    /// be verified. To keep the order of its records, a connection must start no other call until then.
+    /// be verified or a schema looked up. To keep the order of its records, a connection must start no other call until then.
     /// </summary>
     public ValueTask AppendAsync(in Client client, ProduceCall call)
     {
@@ -63,8 +66,7 @@ public sealed class ProduceService(
         var transaction = ProducedTransaction.Find(call, node.Partitions, config);
         if (transaction is { MustVerify: true })
             return VerifyAndAppendAsync(call, transaction);
-        AppendAll(call, transaction);
-        return default;
+        return AppendAllAsync(call, transaction);
     }
 
     /// <summary>Completes when the results are final: the batches are as safe as the call's acks demand, or have an error.</summary>
@@ -104,7 +106,7 @@ public sealed class ProduceService(
             // The batches of a topic follow each other, so a denial is audited once.
             if (checkedTopic != batch.Topic)
                 denial = ofTransaction ?? access.CheckTopic(AclOperation.Write, batch.Topic.IsById, batch.Topic.Id, batch.Topic.Name);
-            denial ??= CheckRemoteMetadata(access, batch);
+            denial ??= CheckClusterTopic(access, batch);
             checkedTopic = batch.Topic;
             if (denial is not null)
                 batch.Result = ProduceResult.Refused(denial.Code);
@@ -112,28 +114,38 @@ public sealed class ProduceService(
     }
 
     /// <summary>
-    /// Brokers of Kafka write there as ordinary producers. But such a record can hide or delete the records of any topic.
+    /// Brokers of Kafka write there as ordinary producers. But such a record can hide or delete the records of any topic. Likewise, a
+    /// record among the schemas changes what the records of any topic mean.
     /// </summary>
-    private Fault? CheckRemoteMetadata(Access access, ProducedBatch batch) =>
-        node.Partitions.Find(batch.Topic, batch.Partition)?.TopicPartition.Topic == TieredTopics.MetadataTopic
+    private Fault? CheckClusterTopic(Access access, ProducedBatch batch) =>
+        node.Partitions.Find(batch.Topic, batch.Partition)?.TopicPartition.Topic is { } topic
+        && (topic == TieredTopics.MetadataTopic || (topic == RegistryCall.Topic && schemas.OwnsTopic))
         && access.Check(AclOperation.ClusterAction, Resource.Cluster) is not null
-            ? Resource.Topic(TieredTopics.MetadataTopic).Denial
+            ? Resource.Topic(topic).Denial
             : null;
 
     private async ValueTask VerifyAndAppendAsync(ProduceCall call, ProducedTransaction transaction)
     {
         await transaction.VerifyAsync(verifier);
-        AppendAll(call, transaction);
+        await AppendAllAsync(call, transaction);
     }
 
-    private void AppendAll(ProduceCall call, ProducedTransaction? transaction)
+    private async ValueTask RefreshAndAppendAsync(ProduceCall call, ProducedTransaction? transaction)
+    {
+        call.HasFreshSchemas = await schemas.TryRefreshAsync();
+        await AppendAllAsync(call, transaction);
+    }
+
+    private ValueTask AppendAllAsync(ProduceCall call, ProducedTransaction? transaction)
     {
         foreach (var batch in call.Batches)
         {
             if (batch.HasResult)
                 continue;
             var partition = node.Partitions.Find(batch.Topic, batch.Partition);
-            var result = batch.Result = Append(call, batch, partition, transaction);
+            if (Append(call, batch, partition, transaction) is not { } result)
+                return RefreshAndAppendAsync(call, transaction);
+            batch.Result = result;
             node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
             if (result.Error != ErrorCode.None)
                 continue;
@@ -141,9 +153,12 @@ public sealed class ProduceService(
             if (!partition!.Producing.MayAcknowledge(result, call.Acks))
                 (call.Pending ??= []).Add((partition, batch));
         }
+
+        return default;
     }
 
-    private ProduceResult Append(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
+    /// <summary>Null if the node must first read the newest schemas.</summary>
+    private ProduceResult? Append(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
         if (transaction?.Refusal is { } refusal)
             return refusal;
@@ -161,6 +176,7 @@ public sealed class ProduceService(
         if (call.LeavesHeadroom && !headroom.Admits(partition))
             return ProduceResult.Refused(ErrorCode.KafkaStorageError);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
+        var check = partition.Settings.Schemas is { } demand ? schemas.CheckFor(topic, demand) : null;
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
             ? ProduceResult.Refused(refused.Error, refused.Message)
@@ -169,8 +185,13 @@ public sealed class ProduceService(
                 call.Acks,
                 call.Version,
                 verification?.Guard,
-                call.Writer
+                call.Writer,
+                check
             );
+        if (check is { HasMissed: true } && call.HasFreshSchemas is null)
+            return null;
+        if (check is { HasMissed: true } && call.HasFreshSchemas == false)
+            result = ProduceResult.Refused(ErrorCode.NotEnoughReplicas, $"{RegistryCall.Topic} cannot be read at the moment.");
         if (result.Error != ErrorCode.None)
             transaction?.ExpectRetry(partition);
         return result;
@@ -205,6 +226,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     internal bool IsOfClient { get; set; }
 
     internal long StartedAt { get; set; }
+
+    /// <summary>Whether the node could read the newest schemas for this call; null until it has tried.</summary>
+    internal bool? HasFreshSchemas { get; set; }
 
     /// <summary>The batches that are appended, but may not be acknowledged yet.</summary>
     internal List<(Partition Partition, ProducedBatch Batch)>? Pending { get; set; }

@@ -67,6 +67,9 @@ public sealed record NodeBudgets(
     /// <summary>For records on their way into a backup, or out of it. When it is used up, the transfers take turns.</summary>
     public required MemoryBudget Backup { get; init; }
 
+    /// <summary>For the schemas of the registry and their parsed forms. When it is used up, clients register no more.</summary>
+    public required MemoryBudget Schemas { get; init; }
+
     /// <summary>For groups, their members and their offsets. When it is used up, clients get no new groups.</summary>
     public required MemoryBudget Groups { get; init; }
 
@@ -101,6 +104,7 @@ public sealed record NodeBudgets(
             AmqpObjects,
             Downloads,
             Backup,
+            Schemas,
             Groups,
             Groups.Spare!,
         ];
@@ -137,6 +141,7 @@ public sealed record NodeBudgets(
             AmqpObjects = new("AMQP objects", memoryBytes / 6),
             Downloads = new("downloads from the bucket", Math.Min(ResponseBytesMax, memoryBytes / 8)),
             Backup = new("backup", memoryBytes / 16),
+            Schemas = new("schemas", memoryBytes / 8),
             Groups = new("groups", memoryBytes / 4) { Spare = new("growth of groups", memoryBytes / 16) },
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),

@@ -45,6 +45,9 @@ public sealed record BatchValidationOptions
     /// <summary>Whether <c>cleanup.policy</c> contains <c>compact</c>, which needs a key in each record.</summary>
     public bool RequiresKeys { get; init; }
 
+    /// <summary>Also finds <see cref="ValidatedBatch.StartsAlike"/>.</summary>
+    public bool ComparesStarts { get; init; }
+
     /// <summary>Lets tests set a lower floor, which is reached faster.</summary>
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;
 

@@ -35,7 +35,7 @@ internal ref struct RecordWalker
         var walk = new RecordWalk { MaxTimestampMs = -1, MaxTimestampOffsetDelta = _header.LastOffsetDelta };
         for (var i = CheckWholeRecords(ref walk, 0); i < _header.RecordCount; i = CheckWholeRecords(ref walk, i + 1))
         {
-            walk.Fault = Next(out var fields);
+            walk.Fault = Next(ref walk, out var fields);
             if (walk.Fault != RecordFault.None)
                 return walk;
             Check(ref walk, i, fields);
@@ -64,6 +64,8 @@ internal ref struct RecordWalker
             if (RecordFields.TryParse(available.Slice(at, length), out var fields) != RecordFault.None)
                 break;
             Check(ref walk, index, fields);
+            if (_options.ComparesStarts)
+                CompareStarts(ref walk, available.Slice(at, length), fields);
             passed = at + length;
         }
 
@@ -71,7 +73,7 @@ internal ref struct RecordWalker
         return index;
     }
 
-    private RecordFault Next(out RecordFields fields)
+    private RecordFault Next(ref RecordWalk walk, out RecordFields fields)
     {
         fields = default;
         var fault = RecordLength.TryRead(ref _window, out var length);
@@ -82,6 +84,8 @@ internal ref struct RecordWalker
         if (_window.TryFill(length))
         {
             fault = RecordFields.TryParse(_window.Available[..length], out fields);
+            if (fault == RecordFault.None && _options.ComparesStarts)
+                CompareStarts(ref walk, _window.Available[..length], fields);
             _window.Consume(length);
             return fault;
         }
@@ -126,6 +130,15 @@ internal ref struct RecordWalker
         }
     }
 
+    private static void CompareStarts(ref RecordWalk walk, scoped ReadOnlySpan<byte> body, in RecordFields fields)
+    {
+        // The id in such a header wins over the first bytes.
+        if (fields.HeaderCount > 0 && body[fields.HeadersAt..].IndexOf("_schema_id"u8) >= 0)
+            return;
+        walk.Keys.Add(body, fields.KeyAt, fields.KeyLength);
+        walk.Values.Add(body, fields.ValueAt, fields.ValueLength);
+    }
+
     private static void AddError(ref RecordWalk walk, int index, string message)
     {
         walk.Errors ??= [];
@@ -146,6 +159,9 @@ internal struct RecordWalk
 
     /// <summary>Whether every client can decompress the records as they were sent.</summary>
     public bool IsPortable;
+
+    public SharedStart Keys;
+    public SharedStart Values;
 
     public bool HasInvalidTimestamps;
     public List<RecordError>? Errors;

@@ -33,6 +33,7 @@ public readonly struct ValidatedBatch : IDisposable
         MaxTimestampMs = walk.MaxTimestampMs;
         MaxTimestampOffsetDelta = walk.MaxTimestampOffsetDelta;
         DecompressedBytes = walk.DecompressedBytes;
+        StartsAlike = (walk.Keys.Count == header.RecordCount, walk.Values.Count == header.RecordCount);
     }
 
     public ErrorCode Error { get; }
@@ -64,6 +65,9 @@ public readonly struct ValidatedBatch : IDisposable
 
     /// <summary>The size of the records after decompression.</summary>
     public long DecompressedBytes { get; }
+
+    /// <summary>True only if all keys, or all values, would name the same schema as those of the first record.</summary>
+    public (bool Keys, bool Values) StartsAlike { get; }
 
     internal static ValidatedBatch Rejected(ErrorCode error, string message, IReadOnlyList<RecordError>? recordErrors = null) =>
         new(error, message, recordErrors);

@@ -32,7 +32,7 @@ public sealed class LeaderAppends
     /// <summary>
     /// Prepares the append of a transactional batch. Null when the batch may be appended at once. For the first batch of a transaction the
     /// coordinator has to verify that the partition belongs to it. The caller then passes the guard to <see cref="Append(Memory{byte},
-    /// short, short, VerificationGuard?, BatchWriter)"/>.
+    /// short, short, VerificationGuard?, BatchWriter, IBatchCondition?)"/>.
     /// </summary>
     public VerificationGuard? StartVerification(ReadOnlySpan<byte> records)
     {
@@ -53,12 +53,14 @@ public sealed class LeaderAppends
     /// acks=all the caller then awaits <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     /// <param name="verified">For the first batch of a transaction, after its coordinator has verified the partition.</param>
+    /// <param name="condition">Comes before the rule of the topic.</param>
     public ProduceResult Append(
         Memory<byte> records,
         short acks,
         short produceVersion,
         VerificationGuard? verified = null,
-        BatchWriter writer = default
+        BatchWriter writer = default,
+        IBatchCondition? condition = null
     )
     {
         if (_partition.IsClosed)
@@ -84,7 +86,7 @@ public sealed class LeaderAppends
                     RecordErrors = batch.RecordErrors,
                 };
         }
-        if (CheckRule(batch, writer, out var signed) is { } broken)
+        if (CheckRules(condition, batch, writer, out var signed) is { } broken)
             return Refuse(ErrorCode.InvalidRecord, broken.Message) with { RecordErrors = [broken] };
         // The signed batch has the codec of the topic, which the producer's version need not know.
         if (signed is not null)
@@ -118,14 +120,15 @@ public sealed class LeaderAppends
     }
 
     /// <summary>The retry of a batch that the log has must succeed, even if the rule has changed.</summary>
-    private RecordError? CheckRule(in ValidatedBatch batch, BatchWriter writer, out byte[]? signed)
+    private RecordError? CheckRules(IBatchCondition? condition, in ValidatedBatch batch, BatchWriter writer, out byte[]? signed)
     {
         signed = null;
+        var rule = _partition.Settings.Rule;
         return
-            _partition.Settings.Rule is { } rule
+            (rule is not null || condition is not null)
             && !IsDuplicate(batch.Header)
             && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
-            ? rule.Check(view, writer, out signed)
+            ? condition?.Check(view, batch.StartsAlike) ?? rule?.Check(view, writer, out signed)
             : null;
     }
 

@@ -26,7 +26,22 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>The log was restored, and no record expires until an operator agrees.</summary>
     public bool SuspendsExpiry { get; init; }
 
+    /// <summary>Null unless the topic demands schemas.</summary>
+    public SchemaDemand? Schemas { get; init; }
+
     public static PartitionSettings Default { get; } = new(LogConfig.Default, BatchValidationOptions.Default, 1);
+}
+
+/// <summary>The schemas that a topic demands of its records.</summary>
+/// <param name="FurtherSubjects">Those beside its own, separated by commas.</param>
+public sealed record SchemaDemand(SchemaValidation Key, SchemaValidation Value, string FurtherSubjects);
+
+/// <summary>How far a key or a value is checked: not at all, for the id of its schema, or by decoding it.</summary>
+public enum SchemaValidation
+{
+    None,
+    Id,
+    Full,
 }
 
 /// <summary>A further condition for the records of producers. Thread-safe.</summary>
@@ -35,6 +50,14 @@ public interface IRecordRule
     /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
     /// <param name="signed">The batch to append instead, if its records must name their author. It has the same sequences.</param>
     RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed);
+}
+
+/// <summary>A condition that the caller of one append adds to the rule of the topic.</summary>
+public interface IBatchCondition
+{
+    /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
+    /// <param name="startsAlike">See <see cref="ValidatedBatch.StartsAlike"/>.</param>
+    RecordError? Check(in RecordBatchView batch, (bool Keys, bool Values) startsAlike);
 }
 
 /// <summary>The sender of a batch, as an <see cref="IRecordRule"/> sees it.</summary>

@@ -26,6 +26,7 @@ internal static partial class EnvironmentSettings
         "LOGCLUSTER_BOOTSTRAP",
         "LOGCLUSTER_CONTEXT",
         "LOGCLUSTER_COMMAND_CONFIG",
+        "LOGCLUSTER_SCHEMA_REGISTRY",
         "LOGCLUSTER_GOLDEN",
         "LOGCLUSTER_UPDATE_SNAPSHOTS",
     ];

@@ -1,3 +1,4 @@
+using LogCluster.Rules;
 using LogCluster.Server.Http;
 
 namespace LogCluster.Server.Development;
@@ -13,6 +14,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public const int ConsolePortOffset = 200;
     public const int AmqpPortOffset = 5672 - 9092;
     public const int ManagementPortOffset = 15672 - 9092;
+    public const int RegistryPortOffset = 8081 - 9092;
     public const string AmqpKey = "amqp.listeners";
     public const int PortMax = ushort.MaxValue - ConsolePortOffset - NodeCountMax;
 
@@ -49,6 +51,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
             .. Moved("logcluster.http.listener", HttpListener, id),
             .. Moved(AmqpKey, AmqpListener, id),
             .. Moved(ManagementPort.ListenerKey, ManagementListener, id),
+            .. Moved(RegistryCall.ListenerKey, RegistryListener, id),
         ];
 
     /// <summary><c>amqp.listeners</c> as the user gave it. It moves like <see cref="HttpListener"/>.</summary>
@@ -65,7 +68,15 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public IReadOnlyList<int> ManagementIds { get; init; } = [];
 
-    private string Addresses => ConsoleAdvice + AmqpAdvice + ManagementAdvice;
+    /// <summary>The same two for the schema registry.</summary>
+    public string? RegistryListener { get; init; }
+
+    public IReadOnlyList<int> RegistryIds { get; init; } = [];
+
+    private string Addresses => ConsoleAdvice + AmqpAdvice + ManagementAdvice + RegistryAdvice;
+
+    private string RegistryAdvice =>
+        RegistryIds is [var first, ..] ? $"The schema registry is at http://localhost:{RegistryPortOf(first)}\n" : "";
 
     private string ManagementAdvice =>
         ManagementIds is [var first, ..]
@@ -92,13 +103,23 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public int ManagementPortOf(int id) => Port + ManagementPortOffset + id - 1;
 
+    public int RegistryPortOf(int id) => Port + RegistryPortOffset + id - 1;
+
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
 
     /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)
-            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. AmqpOf(id), .. ManagementOf(id)];
+            return
+            [
+                $"listeners=PLAINTEXT://{AddressOf(id)}",
+                $"log.dirs={Directory}",
+                ConsoleOf(id),
+                .. AmqpOf(id),
+                .. ManagementOf(id),
+                .. RegistryOf(id),
+            ];
         var replicas = Math.Min(NodeCount, 3);
         return
         [
@@ -107,6 +128,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
             ConsoleOf(id),
             .. AmqpOf(id),
             .. ManagementOf(id),
+            .. RegistryOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
@@ -134,6 +156,10 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private string[] ManagementOf(int id) =>
         ManagementIds.Contains(id) ? [$"{ManagementPort.ListenerKey}=localhost:{ManagementPortOf(id)}"] : [];
+
+    /// <summary>Any node may lead the schemas, so one whose port is taken gets a free one.</summary>
+    private string[] RegistryOf(int id) =>
+        RegistryIds is [] ? [] : [$"{RegistryCall.ListenerKey}=localhost:{(RegistryIds.Contains(id) ? RegistryPortOf(id) : 0)}"];
 
     private static string[] Moved(string key, string? listener, int id) =>
         listener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(listener.AsSpan(colon + 1), out var port) && port > 0

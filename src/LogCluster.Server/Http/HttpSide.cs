@@ -42,6 +42,7 @@ internal sealed class HttpSide : IAsyncDisposable
     {
         _ = NodeConsole.AddressOf(config);
         _ = ManagementPort.AddressOf(config);
+        _ = RegistryPort.AddressOf(config);
         if (IsSet(config.OtlpEndpoint))
             OtlpExporter.Check(config);
         if (IsSet(config.HttpListener))

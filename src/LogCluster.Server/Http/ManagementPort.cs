@@ -93,7 +93,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     }
 
     /// <summary>An open listener beside a guarded one is for the nodes, and its anonymous user may be a super user.</summary>
-    private static bool AdmitsGuest(BrokerNode node) =>
+    public static bool AdmitsGuest(BrokerNode node) =>
         !node.Authentication.HasUsers && node.Addresses.All(listener => node.Authentication.AdmitsStrangers(listener.Name));
 
     private void Map(IApplicationBuilder app)

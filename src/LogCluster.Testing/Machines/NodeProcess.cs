@@ -1,5 +1,7 @@
 using LogCluster.Broker;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Testing.Machines;
@@ -46,6 +48,17 @@ internal sealed class NodeProcess : IAsyncDisposable
             return;
         var cause = await _ended.Task;
         throw new InvalidOperationException($"The node did not start. {cause?.Message ?? "It was killed."}", cause);
+    }
+
+    /// <summary>Null if the node is not ready, or ends first.</summary>
+    public async Task<RegistryReply?> CallRegistryAsync(Caller caller, RegistryCall call)
+    {
+        if (_node.ReasonsNotReady.Count > 0)
+            return null;
+        var begun = new TaskCompletionSource<Task<RegistryReply>>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Scheduler.Post(_ => begun.SetResult(_node.CallRegistryAsync(caller, call)), null);
+        var reply = begun.Task.Unwrap();
+        return await Task.WhenAny(reply, _ended.Task) == reply ? await reply : null;
     }
 
     private async Task RunAsync(TaskCompletionSource started)

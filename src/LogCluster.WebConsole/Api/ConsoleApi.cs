@@ -28,6 +28,7 @@ internal static class ConsoleApi
         DeadLetterApi.Map(api);
         ExchangeApi.Map(api);
         QueueApi.Map(api);
+        SchemaApi.Map(api);
         TransactionApi.Map(api);
         AccessApi.Map(api);
     }
@@ -64,6 +65,8 @@ internal enum Exemption
 [JsonSerializable(typeof(QuotaRow))]
 [JsonSerializable(typeof(RecordQuery))]
 [JsonSerializable(typeof(RecordRow))]
+[JsonSerializable(typeof(SubjectDetails))]
+[JsonSerializable(typeof(View<SubjectList>))]
 [JsonSerializable(typeof(TraceRow[]))]
 [JsonSerializable(typeof(View<Acl[]>))]
 [JsonSerializable(typeof(View<AmqpConnectionRow[]>))]

@@ -1,6 +1,7 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Consumers;
+using LogCluster.Admin.Logs;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
 using LogCluster.WebConsole.Sessions;
@@ -95,7 +96,10 @@ internal static class QueueApi
         session.ViewAsync($"messages {vhost.Length} {vhost} {name}", async admin =>
         {
             var messages = await OpenMessages.FindAsync(admin, (await RequireAsync(admin, name, vhost)).RequireGroup());
-            var first = messages.ReadAsync(CancellationToken.None).Take(MessagesMax);
+            var first = messages
+                .ReadAsync(CancellationToken.None)
+                .Take(MessagesMax)
+                .Select((ConsumedRecord record, CancellationToken _) => admin.Schemas.DecodeAsync(record));
             return new MessageList(
                 await first.Select(record => new MessageRow(record.Partition.Topic, RecordApi.ListedRowOf(record))).ToArrayAsync(),
                 messages.IsExact

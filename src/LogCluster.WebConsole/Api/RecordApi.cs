@@ -8,6 +8,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Records;
+using LogCluster.Schemas.Common;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -82,7 +83,10 @@ internal static class RecordApi
                 fetcher.Positions[id] = Math.Max(fetcher.Positions[id], Math.Min(offset, fetcher.Ends[id]));
             (response.ContentType, response.Headers.ContentDisposition) = ("application/jsonl", $"attachment; filename={topic}.jsonl");
             var chunk = new ArrayBufferWriter<byte>();
-            await foreach (var record in fetcher.ReadAsync(aborted).Where(filter.Matches).Take(count))
+            var decoded = fetcher
+                .ReadAsync(aborted)
+                .Select((ConsumedRecord record, CancellationToken _) => admin.Schemas.DecodeAsync(record));
+            await foreach (var record in decoded.Where(filter.Matches).Take(count))
             {
                 WriteLine(chunk, record);
                 if (chunk.WrittenCount < ExportChunkBytes)
@@ -117,7 +121,13 @@ internal static class RecordApi
         };
 
     private static Task<RecordRow> ReadAsync(Session session, string topic, int partition, long offset, CancellationToken aborted) =>
-        session.CallAsync(async admin => RowOf(await FindAsync(admin, new(topic, partition), offset, aborted), ShownBytesMax, HeadersMax));
+        session.CallAsync(async admin =>
+            RowOf(
+                await admin.Schemas.DecodeAsync(await FindAsync(admin, new(topic, partition), offset, aborted)),
+                ShownBytesMax,
+                HeadersMax
+            )
+        );
 
     private static Task<TraceRow[]> TraceAsync(Session session, string topic, int partition, long offset, CancellationToken aborted) =>
         session.CallAsync(async admin =>
@@ -167,13 +177,25 @@ internal static class RecordApi
         await producer.AppendAsync(
             record.Partition,
             admin.WallClockMs(),
-            record.Key,
-            record.Value,
+            await EncodeAsync(admin, topic, isKey: true, record.KeySchema, record.Key),
+            await EncodeAsync(admin, topic, isKey: false, record.ValueSchema, record.Value),
             [.. record.Headers.Select(header => RecordHeader.Of(header.Name, header.Value))]
         );
         await producer.FlushAsync();
         var (partition, range) = producer.Produced.Single(produced => produced.Value.Records > 0);
         return $"Sent to partition {partition} of {topic}, at offset {range.FirstOffset}.";
+    }
+
+    private static async Task<byte[]?> EncodeAsync(AdminClient admin, string topic, bool isKey, string schema, byte[]? json)
+    {
+        try
+        {
+            return json is null || schema.Length == 0 ? json : (await admin.Schemas.OpenEncoderAsync(topic, isKey, schema))(json);
+        }
+        catch (SchemaException e)
+        {
+            throw Input.BadRequest($"The {(isKey ? "key" : "value")} does not fit its schema. {e.Message}");
+        }
     }
 
     private static async Task<ConsumedRecord> FindAsync(
@@ -208,14 +230,19 @@ internal static class RecordApi
             shown.Value,
             [.. shown.Headers.Select(header => new Header(header.Key, header.Value))],
             record.SizeBytes,
-            shown.SizeBytes == record.SizeBytes,
+            shown.SizeBytes == record.SizeBytes && Math.Max(record.ReadableKey?.Length ?? 0, record.ReadableValue?.Length ?? 0) <= bytesMax,
             record.Producer is { IsTransactional: true },
             DeadLetter.Of(shown).Topic,
             headersMax == 0
                 ? []
-                : [.. QueueText.PropertiesOf(record.Headers).Take(headersMax).Select(one => new Property(one.Name, one.Text))]
+                : [.. QueueText.PropertiesOf(record.Headers).Take(headersMax).Select(one => new Property(one.Name, one.Text))],
+            Cut(record.KeyContent, bytesMax),
+            Cut(record.ValueContent, bytesMax)
         );
     }
+
+    private static SchemaContent? Cut(SchemaContent? content, int max) =>
+        content is null ? null : content with { Json = Cut(content.Json, max) };
 
     private static byte[]? Cut(byte[]? bytes, int max) => bytes?.Length > max ? bytes[..max] : bytes;
 }
@@ -246,7 +273,9 @@ public sealed record RecordRow(
     bool IsWhole,
     bool IsTransactional,
     string? Origin,
-    Property[] Properties
+    Property[] Properties,
+    SchemaContent? KeyContent,
+    SchemaContent? ValueContent
 );
 
 /// <summary>A property or a typed header of an AMQP message. Tables and arrays are JSON.</summary>
@@ -255,6 +284,13 @@ public sealed record Property(string Name, string Text);
 public sealed record Header(string Name, byte[]? Value);
 
 /// <summary>A record to produce. Without a partition the key chooses one, as in Java's producer.</summary>
-public sealed record NewRecord(byte[]? Key, byte[]? Value, Header[] Headers, int? Partition = null);
+public sealed record NewRecord(
+    byte[]? Key,
+    byte[]? Value,
+    Header[] Headers,
+    int? Partition = null,
+    string KeySchema = "",
+    string ValueSchema = ""
+);
 
 public sealed record TraceRow(string Topic, int Partition, long Offset, string Event, string Details);

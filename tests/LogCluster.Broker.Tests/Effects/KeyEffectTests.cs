@@ -98,6 +98,12 @@ public sealed class KeyEffectTests
                 "ssl.truststore.type",
             ]
         ),
+        ("LogCluster.Broker.Tests/Registrations/RegistryCalls.cs", ["schema.registry.listener"]),
+        ("LogCluster.Broker.Tests/Registrations/TakeOverTests.cs", ["schema.registry.group.id"]),
+        (
+            "LogCluster.Broker.Tests/Registrations/SchemaDemandTests.cs",
+            ["schema.validation.key", "schema.validation.value", "schema.validation.subjects"]
+        ),
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),

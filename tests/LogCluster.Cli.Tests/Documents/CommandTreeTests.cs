@@ -9,7 +9,7 @@ public sealed partial class CommandTreeTests
 {
     /// <summary>The last words of the commands that only read.</summary>
     private const string Readers =
-        "list describe analyze moves consume search trace diagnose lag peek history export show pending "
+        "list describe analyze moves consume search trace diagnose lag peek history export show diff pending "
         + "consumers connections find-hanging health console logdirs check dump verify bundle completion";
 
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
@@ -39,6 +39,8 @@ public sealed partial class CommandTreeTests
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
         ("exchanges unbind", "old.delayed old"),
+        ("schemas register", "old-value order.avsc"),
+        ("schemas level", "--set FULL"),
         ("cluster forget", "2"),
         ("quorum add", "2 3Db5QLSqSZieL3rJBUUegA CONTROLLER://127.0.0.1:1"),
         ("config alter", "topic/old --set segment.ms=1d"),
@@ -83,11 +85,13 @@ public sealed partial class CommandTreeTests
     {
         await using var node = await BrokerProcess.StartAsync(
             $"authorizer.class.name={AccessPolicy.ClassName}",
-            "super.users=User:ANONYMOUS"
+            "super.users=User:ANONYMOUS",
+            "schema.registry.listener=127.0.0.1:0"
         );
         using var directory = new TemporaryDirectory();
         directory.Write("topics.json", """[{"name": "new"}, {"name": "old", "partitions": 2, "config": {"retention.ms": "1d"}}]""");
         directory.Write("users.json", """[{"name": "old", "passwordFile": "topics.json"}]""");
+        directory.Write("order.avsc", "\"int\"");
         var contexts = directory.Write("contexts", "current=first\ncontext.first=localhost\ncontext.second=localhost\n");
         var logctl = new Logctl(node.Bootstrap).In(directory.Path).With("LOGCLUSTER_CONTEXT", contexts);
         await logctl.LinesAsync("topics create old other");

@@ -105,7 +105,10 @@ public sealed class AmqpNodeTests
     {
         const int AmqpOffset = 5672 - 9092;
         const int ApiOffset = 15672 - 9092;
-        var (port, directory) = (Ports.Free(AmqpOffset, ApiOffset, 100, 200), Directory.CreateTempSubdirectory("logcluster-dev-"));
+        var (port, directory) = (
+            Ports.Free(AmqpOffset, ApiOffset, 100, 200, 8081 - 9092),
+            Directory.CreateTempSubdirectory("logcluster-dev-")
+        );
         try
         {
             using var node = new NodeProcess([Executables.Server, "dev", $"--port={port}", $"--dir={directory.FullName}"]);

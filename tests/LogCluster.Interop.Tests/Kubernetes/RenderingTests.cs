@@ -137,6 +137,15 @@ public sealed class RenderingTests
     }
 
     [HelmFact]
+    public async Task The_schema_registry_has_a_service_and_passes_the_network_policy()
+    {
+        var objects = await RenderAsync("schemaRegistry.enabled=true,schemaRegistry.tls=true,tls.secret=own,networkPolicy.enabled=true");
+        Assert.Contains(objects, one => one.Text.Contains("schema.registry.listener=https://0.0.0.0:8081", StringComparison.Ordinal));
+        Assert.Contains("port: 8081", objects.Single(one => one.Name == "mine-schemas").Text, StringComparison.Ordinal);
+        Assert.Contains("port: 8081", objects.Single(one => one.Kind == "NetworkPolicy").Text, StringComparison.Ordinal);
+    }
+
+    [HelmFact]
     public async Task The_certificate_of_an_issuer_names_the_console_and_keeps_the_key_by_which_nodes_know_each_other()
     {
         var objects = await RenderAsync(Everything + ",console.enabled=true,console.service=NodePort,console.hosts={logs.example}");

@@ -163,7 +163,8 @@ public sealed class ReferencePageTests
         var config = NodeConfig.Of(
             ("listeners", "PLAINTEXT://127.0.0.1:0"),
             ("amqp.listeners", "PLAINTEXT://127.0.0.1:0"),
-            ("logcluster.remote.log.storage.url", "bucket")
+            ("logcluster.remote.log.storage.url", "bucket"),
+            ("schema.registry.listener", ":0")
         );
         var rows = new List<string[]>();
         using var metrics = new MetricsCollector();

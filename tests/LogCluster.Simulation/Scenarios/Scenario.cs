@@ -10,6 +10,7 @@ using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
+using LogCluster.Simulation.Registrations;
 using LogCluster.Simulation.Transactions;
 
 namespace LogCluster.Simulation.Scenarios;
@@ -40,6 +41,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
+        new("schemas", (seed, _, keepTrace) => SchemaScenario.Run(seed, keepTrace), []),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];
 

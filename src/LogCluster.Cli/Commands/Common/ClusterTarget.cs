@@ -13,11 +13,17 @@ namespace LogCluster.Cli.Commands.Common;
 /// <param name="ClientFile">Properties as Kafka's tools take them with <c>--command-config</c>; null for neither TLS nor a login.</param>
 internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, string? ClientFile = null)
 {
+    /// <summary>Another schema registry than the cluster's own; null or empty for none.</summary>
+    public string? RegistryUrl { get; private init; }
+
     /// <summary>The file of a context counts only with its addresses, so that its password goes to no other cluster.</summary>
     public static ClusterTarget Of(ParseResult parsed, CommonOptions common)
     {
         var context = parsed.GetValue(common.Context);
-        var target = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context);
+        var target = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context) with
+        {
+            RegistryUrl = parsed.GetValue(common.Registry) ?? Environment.GetEnvironmentVariable(HttpRegistry.Variable),
+        };
         var variable =
             context is not null && target.ClientFile is not null
                 ? null

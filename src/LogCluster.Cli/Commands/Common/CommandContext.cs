@@ -61,6 +61,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
         return new ClusterAccess(network, TimeProvider.System, "logctl", target.Addresses, timeout)
         {
             Dialer = target.ReadSecurity().Over(network),
+            Registry = target.RegistryUrl is { Length: > 0 } url ? HttpRegistry.Open(url, timeout) : null,
         };
     }
 

@@ -39,6 +39,14 @@ internal sealed class CommonOptions
             Recursive = true,
         };
 
+    public Option<string?> Registry { get; } =
+        new("--schema-registry")
+        {
+            Description = $"The schema registry. Default: {HttpRegistry.Variable}, then that of the cluster.",
+            HelpName = "URL",
+            Recursive = true,
+        };
+
     public Option<TimeSpan?> Timeout { get; } =
         new("--timeout")
         {
@@ -79,6 +87,7 @@ internal sealed class CommonOptions
         root.Options.Add(Bootstrap);
         root.Options.Add(Context);
         root.Options.Add(ClientFile);
+        root.Options.Add(Registry);
         root.Options.Add(Timeout);
         root.Options.Add(Output);
         root.Options.Add(LocalTime);

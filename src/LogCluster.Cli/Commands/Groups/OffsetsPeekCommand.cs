@@ -89,8 +89,9 @@ internal static class OffsetsSkipCommand
             if (context.Get(execute))
                 await skip.ApplyAsync(plan);
             var action = ExecuteOption.Action(context, execute, plan.DeadLetters is null ? "skip" : $"skip into {plan.DeadLetters.Name}");
+            var record = await context.Admin.Schemas.DecodeAsync(plan.Record);
             using (var rows = context.Rows("group", "record", "key", "value", "action"))
-                rows.Write(plan.Offsets.Group, plan.Record.Address, Shorten(plan.Record.Key), Shorten(plan.Record.Value), action);
+                rows.Write(plan.Offsets.Group, plan.Record.Address, Shorten(record.ReadableKey), Shorten(record.ReadableValue), action);
             ExecuteOption.Remind(context, execute, plan.Offsets.Warnings);
         });
 

@@ -114,7 +114,7 @@ internal static class ConsumeCommand
                     return;
                 }
 
-                printer.Print(reader.Current);
+                await printer.PrintAsync(reader.Current);
                 progress?.Add(1);
                 count--;
             }

@@ -26,10 +26,12 @@ internal sealed class PrintOptions(RecordFormat byDefault)
 
     private Option<bool> Hex { get; } = new("--hex") { Description = "Prints keys, values and the values of headers in hex." };
 
+    private Option<bool> NoDecode { get; } = new("--no-decode") { Description = "Prints the bytes of keys and values that have a schema." };
+
     public void AddTo(Command command)
     {
         Format.CompletionSources.Add(FormatNames.Split('|'));
-        Array.ForEach<Option>([Keys, Strings, Base64, Hex, Format], command.Options.Add);
+        Array.ForEach<Option>([Keys, Strings, Base64, Hex, NoDecode, Format], command.Options.Add);
     }
 
     /// <summary>Fails for an unknown format before anything is read.</summary>
@@ -52,6 +54,7 @@ internal sealed class PrintOptions(RecordFormat byDefault)
         return new RecordPrinter(FormatOf(context), TemplateOf(context), context.Output, context.Get(Keys), bytes)
         {
             IsHex = context.Get(Hex),
+            Schemas = context.Get(NoDecode) ? null : context.Admin.Schemas,
         };
     }
 

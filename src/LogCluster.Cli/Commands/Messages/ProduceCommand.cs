@@ -5,6 +5,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Records;
+using LogCluster.Schemas.Common;
 
 namespace LogCluster.Cli.Commands.Messages;
 
@@ -34,6 +35,8 @@ internal static class ProduceCommand
         var layout = RecordLayout.From(context, options);
         var partition = context.Get(options.Partition);
         var topic = await context.Cluster.RequireTopicAsync(await context.Queues.TopicAsync(context.Get(options.Topic)));
+        var encodeKey = await OpenEncoderAsync(context, topic.Name, isKey: true, context.Get(options.KeySchema));
+        var encodeValue = await OpenEncoderAsync(context, topic.Name, isKey: false, context.Get(options.ValueSchema));
         if (context.Get(options.Delay) is { } delay)
         {
             var time = Units.ParseDuration(delay)
@@ -87,8 +90,8 @@ internal static class ProduceCommand
                     await producer.AppendAsync(
                         partition,
                         timestampMs ?? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(),
-                        key,
-                        value,
+                        key is null ? null : encodeKey(key),
+                        value is null ? null : encodeValue(value),
                         headers
                     );
                 }
@@ -100,6 +103,11 @@ internal static class ProduceCommand
                         $"{LineOf(file, number)} {e.Message}. {WrittenBefore(written)}"
                             + (layout.KeySeparator is null ? "" : " Add --key-optional to write such lines without a key.")
                     );
+                }
+                catch (SchemaException e)
+                {
+                    await producer.FlushAsync();
+                    throw new LogctlException($"{LineOf(file, number)} does not fit its schema. {e.Message} {WrittenBefore(written)}");
                 }
                 catch (AdminException e) when (e.Fault == AdminFault.KeyPartitionUnknown)
                 {
@@ -119,6 +127,9 @@ internal static class ProduceCommand
         else if (!Console.IsErrorRedirected)
             CommandContext.Errors.WriteLine(Receipt(topic.Name, producer.Produced));
     }
+
+    private static async Task<Func<byte[], byte[]>> OpenEncoderAsync(CommandContext context, string topic, bool isKey, string? choice) =>
+        choice is null ? bytes => bytes : await context.Admin.Schemas.OpenEncoderAsync(topic, isKey, choice);
 
     private static string LineOf(string file, long number) => $"{(file == "-" ? "Line" : $"{file}, line")} {number}";
 
@@ -194,6 +205,15 @@ internal sealed class ProduceOptions
             "Delivers the records after this time (90s, 30m), through the exchange of the topic."
         );
 
+    public Option<string?> ValueSchema { get; } =
+        Parameter.WithValue<string?>(
+            "--value-schema",
+            "latest|SUBJECT|ID",
+            "Reads each value as JSON, and encodes it with this schema. Append #NAME for another Protobuf message than the first."
+        );
+
+    public Option<string?> KeySchema { get; } = Parameter.WithValue<string?>("--key-schema", "latest|SUBJECT|ID", "The same for keys.");
+
     public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
 
     public Option<string?> KeySeparator { get; } =
@@ -236,7 +256,7 @@ internal sealed class ProduceOptions
     public void AddTo(Command command)
     {
         command.Arguments.Add(Topic);
-        Option[] input = [Files, Format, Base64, Whole, KeySeparator, KeyOptional];
+        Option[] input = [Files, Format, Base64, Whole, KeySeparator, KeyOptional, ValueSchema, KeySchema];
         Option[] record = [Key, Headers, NullText, Partition, Partitioner, Timestamp, Delay];
         Array.ForEach([.. input, .. record, Codec, Acks, Report], command.Options.Add);
     }

@@ -26,7 +26,8 @@ internal static class QueueReader
         while (printed < count && !context.Cancellation.IsCancellationRequested)
         {
             var records = await consumer.PollAsync((int)Math.Min(count - printed, RecordsPerPoll));
-            records?.ForEach(printer.Print);
+            foreach (var record in records ?? [])
+                await printer.PrintAsync(record);
             printer.Flush();
             printed += records?.Count ?? 0;
             // A record that is released before the end would come back here at once, until it has no attempts left.

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Logs;
+using LogCluster.Admin.Registry;
 using LogCluster.Cli.Offline;
 using LogCluster.Cli.Output;
 
@@ -21,6 +22,7 @@ internal sealed class RecordPrinter : IDisposable
     private readonly ArrayBufferWriter<byte> _json = new();
     private readonly RowWriter? _rows;
     private bool _any;
+    private bool _hasNotedFault;
 
     /// <param name="template">Replaces the format, if there is one.</param>
     public RecordPrinter(RecordFormat format, RecordTemplate? template, TextWriter output, bool withKeys, BytesInJson bytes)
@@ -36,7 +38,36 @@ internal sealed class RecordPrinter : IDisposable
     /// <summary>Prints keys, values and the values of headers as hexadecimal digits.</summary>
     public bool IsHex { get; init; }
 
-    public void Print(ConsumedRecord record)
+    /// <summary>Null prints the bytes of records that have a schema.</summary>
+    public RecordSchemas? Schemas { get; init; }
+
+    public async ValueTask PrintAsync(ConsumedRecord record)
+    {
+        if (Schemas is not null && !IsHex && _format != RecordFormat.Raw)
+            record = await Schemas.DecodeAsync(record);
+        if (_format is not (RecordFormat.Json or RecordFormat.Jsonl) && (record.KeyContent ?? record.ValueContent) is not null)
+        {
+            NoteFault(record, "value", record.ValueContent);
+            NoteFault(record, "key", record.KeyContent);
+            record = record with { Key = record.ReadableKey, Value = record.ReadableValue };
+        }
+
+        Print(record);
+    }
+
+    private void NoteFault(ConsumedRecord record, string part, SchemaContent? content)
+    {
+        if (_hasNotedFault || content?.Fault is not { } fault)
+            return;
+        _hasNotedFault = true;
+        Console.Error.WriteLine(
+            SafeText.Escape(
+                $"Note: the {part} of {record.Address} seems to have the schema {content.Schema}, but is shown as bytes. {fault}"
+            )
+        );
+    }
+
+    private void Print(ConsumedRecord record)
     {
         var decoded = RecordDecoder.Knows(record.Partition.Topic)
             ? RecordDecoder.Decode(record.Partition.Topic, record.Key, record.Value)

@@ -1,8 +1,10 @@
 using System.CommandLine;
 using System.Text;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Search;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Schemas;
 
 namespace LogCluster.Cli.Commands.Messages;
 
@@ -70,7 +72,7 @@ internal sealed class SearchCommand
         name = await context.Queues.TopicAsync(name);
         var topic = await context.Cluster.RequireTopicAsync(name);
         var partitions =
-            filter.Key is null || only is not null || context.Get(_everywhere)
+            filter.Key is null || only is not null || context.Get(_everywhere) || await MayEncodeKeysAsync(context, name)
                 ? [.. await TopicSelection.ResolveAsync(context.Admin, [(name, only is { } index ? [index] : null)])]
                 : RecordSearch.PartitionsOf(topic, filter.Key);
         var search = await RecordSearch.OpenAsync(
@@ -95,6 +97,19 @@ internal sealed class SearchCommand
         return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;
     }
 
+    /// <summary>The partition of such a key depends on the id of its schema.</summary>
+    private static async Task<bool> MayEncodeKeysAsync(CommandContext context, string topic)
+    {
+        try
+        {
+            return await context.Admin.Registry.FindAsync(SubjectNames.Of(topic, isKey: true)) is not null;
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            return true;
+        }
+    }
+
     private async Task<int> PrintAsync(CommandContext context, RecordSearch search)
     {
         using var printer = _print.CreatePrinter(context);
@@ -104,7 +119,7 @@ internal sealed class SearchCommand
         {
             await foreach (var record in search.FindAsync(() => progress.Add(1), context.Cancellation).Take(context.Get(_count)))
             {
-                printer.Print(record);
+                await printer.PrintAsync(record);
                 printer.Flush();
                 count++;
             }

@@ -104,7 +104,7 @@ internal static class DeadLettersCommand
                 var restored = await client.RestoreAsync([.. chunk.Select(read => read.Letter)], context.Cancellation);
                 foreach (var (letter, isRedriven) in restored.Zip(chunk.Select(read => read.IsRedriven)))
                 {
-                    var record = letter.Record;
+                    var record = await context.Admin.Schemas.DecodeAsync(letter.Record);
                     rows.Write(
                         record.Partition.Partition,
                         record.Offset,
@@ -114,8 +114,10 @@ internal static class DeadLettersCommand
                         letter.Attempts,
                         isRedriven,
                         letter.Message is null || letter.Reason == letter.Message ? letter.Reason : $"{letter.Reason}: {letter.Message}",
-                        RecordPrinter.Text(record.Key),
-                        letter.IsPointer ? new Shown(null, "(no longer in its origin)", Tone.Warning) : RecordPrinter.Text(record.Value),
+                        RecordPrinter.Text(record.ReadableKey),
+                        letter.IsPointer
+                            ? new Shown(null, "(no longer in its origin)", Tone.Warning)
+                            : RecordPrinter.Text(record.ReadableValue),
                         RecordPrinter.ShowHeaders(letter.OwnHeaders)
                     );
                 }

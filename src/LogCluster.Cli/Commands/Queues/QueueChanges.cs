@@ -117,10 +117,10 @@ internal static class QueueChanges
             var plan = await skip.PlanAsync(context.Get(offset), context.Cancellation);
             if (context.Get(execute))
                 await skip.ApplyAsync(plan);
-            var record = plan.Skip.Record;
+            var record = await context.Admin.Schemas.DecodeAsync(plan.Skip.Record);
             var action = ExecuteOption.Action(context, execute, kept is null ? "skip" : $"skip into {kept}");
             using (var rows = context.Rows("queue", "record", "value", "action"))
-                rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.Value) ?? ""), action);
+                rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.ReadableValue) ?? ""), action);
             ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }

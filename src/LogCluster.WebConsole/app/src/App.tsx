@@ -1,5 +1,15 @@
 import { useQuery } from "@tanstack/react-query";
-import { ArrowLeftRightIcon, GaugeIcon, InboxIcon, KeyRoundIcon, LayersIcon, MailWarningIcon, SplitIcon, UsersIcon } from "lucide-react";
+import {
+  ArrowLeftRightIcon,
+  BracesIcon,
+  GaugeIcon,
+  InboxIcon,
+  KeyRoundIcon,
+  LayersIcon,
+  MailWarningIcon,
+  SplitIcon,
+  UsersIcon,
+} from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { Link, Route, Switch, useLocation } from "wouter";
 import { useParameter } from "./address";
@@ -16,6 +26,7 @@ import { Overview } from "./pages/Overview";
 import { Queue } from "./pages/Queue";
 import { Queues } from "./pages/Queues";
 import { RemedyDialog } from "./pages/Remedies";
+import { Subject, Subjects } from "./pages/Subjects";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
 import { Transactions } from "./pages/Transactions";
@@ -30,6 +41,7 @@ const sections = [
   ["/queues", "Queues", InboxIcon],
   ["/dead-letters", "Dead letters", MailWarningIcon],
   ["/exchanges", "Exchanges", SplitIcon],
+  ["/schemas", "Schemas", BracesIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
   ["/access", "Access", KeyRoundIcon],
 ] as const;
@@ -45,7 +57,11 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
   const group = useParameter("name");
   const main = useRef<HTMLElement>(null);
   const [zone, setZone] = useState<string>(readZone);
-  const section = path === "/group" || path === "/queue" ? `${path}s` : path.startsWith("/brokers/") ? "/" : `/${path.split("/")[1]}`;
+  const section = ["/group", "/queue", "/schema"].includes(path)
+    ? `${path}s`
+    : path.startsWith("/brokers/")
+      ? "/"
+      : `/${path.split("/")[1]}`;
   useEffect(() => {
     scrollTo(0, 0);
   }, [path]);
@@ -106,6 +122,10 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/dead-letters" component={DeadLetters} />
           <Route path="/exchanges" component={Exchanges} />
           <Route path="/exchanges/:name">{({ name }) => <Exchange name={name} />}</Route>
+          <Route path="/schemas" component={Subjects} />
+          <Route path="/schema">
+            <Subject name={group} />
+          </Route>
           <Route path="/transactions" component={Transactions} />
           <Route path="/access" component={Access} />
           <Route>

@@ -17,6 +17,7 @@ export function useParameter(name: string, fallback = "") {
 export const topicPath = (topic: string) => `/topics/${encodeURIComponent(topic)}`;
 export const brokerPath = (id: number | string) => `/brokers/${id}`;
 export const groupPath = (name: string) => `/group?${new URLSearchParams({ name })}`;
+export const subjectPath = (name: string) => `/schema?${new URLSearchParams({ name })}`;
 export const recordPath = (topic: string, at: { partition: number; offset: number }) =>
   `${topicPath(topic)}?record=${at.partition}:${at.offset}`;
 

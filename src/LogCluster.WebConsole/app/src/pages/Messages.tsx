@@ -107,8 +107,8 @@ function Found({ topic, query, follows }: { topic: string; query: Schemas["Recor
             ),
           ],
           ["Time", (record) => asTime(record.timestampMs)],
-          ["Key", (record) => <Excerpt base64={record.key} />, "code"],
-          ["Value", (record) => <Excerpt base64={record.value} />, "code"],
+          ["Key", (record) => <Excerpt base64={record.keyContent?.json ?? record.key} />, "code"],
+          ["Value", (record) => <Excerpt base64={record.valueContent?.json ?? record.value} />, "code"],
           ["Size", (record) => asSize(record.sizeBytes), "number"],
         ]}
       />

@@ -6,6 +6,7 @@ import { Field, type Fields, Lines, numberOf, pairsOf } from "../parts/inputs";
 
 export function Produce({ topic, original }: { topic: string; original?: Schemas["RecordRow"] }) {
   const [isTombstone, setTombstone] = useState(original?.value === null);
+  const [encodes, setEncodes] = useState(Boolean(original?.keyContent ?? original?.valueContent));
   const send = (field: Fields) =>
     api.POST("/api/topics/{topic}/records", {
       params: { path: { topic } },
@@ -14,6 +15,8 @@ export function Produce({ topic, original }: { topic: string; original?: Schemas
         value: isTombstone ? null : base64Of(field("value")),
         headers: pairsOf(field("headers")).map(([name, value]) => ({ name, value: base64Of(value) })),
         partition: numberOf(field("partition")),
+        keySchema: field("keySchema"),
+        valueSchema: field("valueSchema"),
       },
     });
   return (
@@ -35,6 +38,22 @@ export function Produce({ topic, original }: { topic: string; original?: Schemas
         placeholder="name=value"
         defaultValue={original?.headers.map((header) => `${header.name}=${textOf(header.value)}`).join("\n")}
       />
+      <label className="check">
+        <input type="checkbox" checked={encodes} onChange={(event) => setEncodes(event.target.checked)} />
+        Encode JSON with a schema
+      </label>
+      {encodes && (
+        <div className="pair">
+          <Field label="Schema of the key" name="keySchema" placeholder="none" defaultValue={original?.keyContent?.schema} />
+          <Field
+            label="Schema of the value"
+            name="valueSchema"
+            placeholder="none"
+            hint="latest, a subject or an id"
+            defaultValue={original ? original.valueContent?.schema : "latest"}
+          />
+        </div>
+      )}
       <Field label="Partition" name="partition" type="number" min={0} placeholder="by the key" defaultValue={original?.partition} />
     </Change>
   );

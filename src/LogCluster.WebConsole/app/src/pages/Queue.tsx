@@ -89,7 +89,7 @@ function Messages({ queue: { name, vhost, topics }, group }: Props & { group: st
                   ),
                 ],
                 ["Time", ({ record }) => asTime(record.timestampMs)],
-                ["Body", ({ record }) => <Excerpt base64={record.value} />, "code"],
+                ["Body", ({ record }) => <Excerpt base64={record.valueContent?.json ?? record.value} />, "code"],
                 ["Size", ({ record }) => asSize(record.sizeBytes), "number"],
                 [
                   "Skip",

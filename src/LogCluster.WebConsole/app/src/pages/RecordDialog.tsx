@@ -42,8 +42,8 @@ export function RecordDialog({ path }: { path: Path }) {
             {record.isTransactional && (
               <Notice tone="warn">A transaction wrote this record, and may have been aborted. Trace it before you send it again.</Notice>
             )}
-            <Content title="Key" base64={record.key} />
-            <Content title="Value" base64={record.value} />
+            <Content title="Key" base64={record.key} content={record.keyContent} />
+            <Content title="Value" base64={record.value} content={record.valueContent} />
             {record.properties.length > 0 && (
               <Table
                 label="Properties"
@@ -78,9 +78,9 @@ export function RecordDialog({ path }: { path: Path }) {
             {traces && <Trace path={path} />}
             <div className="actions">
               {!traces && <button onClick={() => setParameters({ trace: "1" })}>Trace</button>}
-              {isEditable(record) && (
+              {isEditable(decoded(record)) && (
                 <Opener label="Edit a copy">
-                  <Produce topic={path.topic} original={record} />
+                  <Produce topic={path.topic} original={decoded(record)} />
                 </Opener>
               )}
               <Opener label="Send again" kind={record.origin ? undefined : "primary"}>
@@ -130,6 +130,12 @@ function Property({ text }: { text: string }) {
   );
 }
 
+const decoded = (record: Schemas["RecordRow"]) => ({
+  ...record,
+  key: record.keyContent?.json ?? record.key,
+  value: record.valueContent?.json ?? record.value,
+});
+
 const isEditable = ({ isWhole, key, value, headers }: Schemas["RecordRow"]) =>
   isWhole &&
   isText(value) &&
@@ -137,8 +143,8 @@ const isEditable = ({ isWhole, key, value, headers }: Schemas["RecordRow"]) =>
   headers.every((header) => header.value !== null && /^[^=\s]+$/.test(header.name)) &&
   [key, ...headers.map((header) => header.value)].every((line) => isText(line) && !textOf(line).includes("\n"));
 
-function Content({ title, base64 }: { title: string; base64: string | null }) {
-  const json = useMemo(() => indentedJson(textOf(base64)), [base64]);
+function Content({ title, base64, content }: { title: string; base64: string | null; content: Schemas["RecordRow"]["keyContent"] }) {
+  const json = useMemo(() => indentedJson(textOf(content?.json ?? base64)), [base64, content]);
   const [format, setFormat] = useState(() => (json ? "json" : isText(base64) ? "text" : "hex"));
   const text = useMemo(
     () => (format === "json" ? json! : format === "hex" ? hexDump(bytesOf(base64 ?? "")) : textOf(base64)),
@@ -153,7 +159,9 @@ function Content({ title, base64 }: { title: string; base64: string | null }) {
   return (
     <section aria-label={title}>
       <div className="heading">
-        <h3>{title}</h3>
+        <h3>
+          {title} {content && <Badge>Schema {content.schema}</Badge>}
+        </h3>
         <div className="actions">
           <Toggles
             label="Format"
@@ -164,6 +172,7 @@ function Content({ title, base64 }: { title: string; base64: string | null }) {
           {isSecureContext && <button onClick={() => navigator.clipboard.writeText(text)}>Copy</button>}
         </div>
       </div>
+      {content?.fault && <Notice tone="warn">These bytes are not decoded. {visible(content.fault)}</Notice>}
       <pre className={format} tabIndex={0}>
         {format === "json" ? <Json text={visible(text)} /> : visible(text)}
       </pre>

@@ -2,12 +2,15 @@ using System.Globalization;
 using System.Net.Sockets;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
+using LogCluster.Rules;
 using LogCluster.Server.Http;
 
 namespace LogCluster.Server.Development;
 
-/// <summary>Gives <c>logcluster dev</c> AMQP and its management API, unless the user has other plans or a port is taken.</summary>
-internal static class DevAmqp
+/// <summary>
+/// Gives <c>logcluster dev</c> AMQP, its management API and the schema registry, unless the user has other plans or a port is taken.
+/// </summary>
+internal static class DevPorts
 {
     public static DevLayout AddTo(DevLayout layout, NodeConfig config, TextWriter warnings)
     {
@@ -17,6 +20,15 @@ internal static class DevAmqp
             layout = layout with { AmqpListener = config.Text(DevLayout.AmqpKey) };
         else if (config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal)))
             layout = layout with { AmqpIds = WithFreePort(layout.Ids, layout.AmqpPortOf, "AMQP clients", warnings) };
+        layout = config.IsGiven(RegistryCall.ListenerKey)
+            ? layout with
+            {
+                RegistryListener = config.SchemaRegistryListener,
+            }
+            : layout with
+            {
+                RegistryIds = WithFreePort(layout.Ids, layout.RegistryPortOf, "schema registry", warnings),
+            };
         return config.IsGiven(ManagementPort.ListenerKey)
             ? layout with
             {

@@ -1,0 +1,130 @@
+using System.Globalization;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
+using LogCluster.Schemas;
+using LogCluster.Schemas.Common;
+
+namespace LogCluster.Admin.Registry;
+
+/// <summary>Decodes keys and values that name a schema, and encodes JSON. It remembers the schemas. Used by one caller at a time.</summary>
+public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
+{
+    /// <summary>Plain numbers also begin with a zero, so each record of a topic may seem to have another id.</summary>
+    private const int MissesMax = 1_000;
+
+    /// <summary>
+    /// A record may take so much work for each of its bytes, and for a thousand more. So a hostile topic cannot stall a search.
+    /// </summary>
+    private const int StepsPerByte = 500;
+
+    /// <summary>A step of a parser keeps about a byte.</summary>
+    private const int KeptStepsMax = 8_000_000;
+
+    private static readonly TimeSpan MissTime = TimeSpan.FromSeconds(30);
+
+    private readonly Dictionary<SchemaTag, Schema> _known = [];
+    private readonly Dictionary<SchemaTag, string> _misses = [];
+    private long _keptSteps;
+    private long _firstMissAt;
+    private string? _outage;
+    private bool _hasNoRegistry;
+
+    /// <summary>
+    /// Adds the content of key and value. It never fails: bytes that do not decode get the reason. Without a registry it adds nothing.
+    /// </summary>
+    public async ValueTask<ConsumedRecord> DecodeAsync(ConsumedRecord record)
+    {
+        if (
+            _hasNoRegistry
+            || (record.KeyContent ?? record.ValueContent) is not null
+            || record.Partition.Topic.StartsWith("__", StringComparison.Ordinal)
+        )
+            return record;
+        var key = await DecodeAsync(record.Key, record.Header(SchemaTag.KeyHeader));
+        var value = await DecodeAsync(record.Value, record.Header(SchemaTag.ValueHeader));
+        return (key ?? value) is null ? record : record with { KeyContent = key, ValueContent = value };
+    }
+
+    /// <summary>
+    /// Returns a function from JSON to the bytes of a key or a value, with the id before them. It throws <see cref="SchemaException"/>.
+    /// </summary>
+    /// <param name="choice">
+    /// An id, a subject for its latest version, or "latest" for that of the topic's subject. #NAME may follow, for a message of Protobuf.
+    /// </param>
+    public async Task<Func<byte[], byte[]>> OpenEncoderAsync(string topic, bool isKey, string choice)
+    {
+        (choice, var message) = choice.Split('#', 2) is [var first, var name] ? (first, name) : (choice, null);
+        if (!int.TryParse(choice, NumberStyles.None, CultureInfo.InvariantCulture, out var id))
+            id = (await registry.ReadAsync(choice == RegistryClient.Latest ? SubjectNames.Of(topic, isKey) : choice)).Id;
+        try
+        {
+            var schema = await LoadAsync(new(id));
+            return json => SchemaTag.Prefix(id, schema.Encode(json, new(), message));
+        }
+        catch (SchemaException e)
+        {
+            throw new AdminException($"The schema {id} cannot be used. {e.Message}");
+        }
+    }
+
+    private async ValueTask<SchemaContent?> DecodeAsync(byte[]? bytes, byte[]? header)
+    {
+        if (bytes is null || SchemaTag.Find(bytes, header) is not { } tag || tag is { Id: <= 0, Guid: null })
+            return null;
+        if ((_known.GetValueOrDefault(tag) ?? await TryLoadAsync(tag)) is not { } schema)
+            return _hasNoRegistry ? null : new($"{tag}", Json: null, _misses.GetValueOrDefault(tag) ?? _outage);
+        try
+        {
+            return new(
+                $"{tag}",
+                schema.Decode(tag.PayloadOf(bytes, header), new(Math.Min(Effort.RequestSteps, StepsPerByte * (bytes.Length + 1_000L))))
+            );
+        }
+        catch (SchemaException e)
+        {
+            return new($"{tag}", Json: null, e.Message);
+        }
+    }
+
+    private async Task<Schema?> TryLoadAsync(SchemaTag tag)
+    {
+        if (time.GetElapsedTime(_firstMissAt) > MissTime)
+        {
+            _misses.Clear();
+            _outage = null;
+        }
+
+        if (_outage is not null || _misses.ContainsKey(tag))
+            return null;
+        try
+        {
+            return await LoadAsync(tag);
+        }
+        catch (Exception e) when (e is AdminException or IOException or SchemaException)
+        {
+            _hasNoRegistry = e is RegistryException { Status: 0 };
+            _outage =
+                e is not (SchemaException or RegistryException { Status: 403 or 404 }) ? e.Message
+                : _misses.Count >= MissesMax ? "Too many ids were unknown."
+                : null;
+            _firstMissAt = _misses.Count == 0 || _outage is not null ? time.GetTimestamp() : _firstMissAt;
+            _misses[tag] = e.Message;
+            return null;
+        }
+    }
+
+    private async Task<Schema> LoadAsync(SchemaTag tag)
+    {
+        var effort = new Effort();
+        var schema = await registry.ParseAsync(await registry.ReadAsync(tag), effort);
+        // One for keys and one for values always stay.
+        if (_keptSteps > KeptStepsMax && _known.Count > 2)
+        {
+            _known.Clear();
+            _keptSteps = 0;
+        }
+
+        _keptSteps += effort.StepsSpent;
+        return _known[tag] = schema;
+    }
+}

@@ -1,0 +1,205 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.Admin.Connections;
+using LogCluster.Protocol;
+using LogCluster.Schemas;
+using LogCluster.Schemas.Common;
+
+namespace LogCluster.Admin.Registry;
+
+/// <summary>Calls any registry with Confluent's API. A refusal is a <see cref="RegistryException"/>. Calls may overlap.</summary>
+public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
+{
+    public const string Latest = "latest";
+
+    /// <summary>The cluster's own registry, through Kafka's protocol. So it needs neither another address nor another login.</summary>
+    internal static RegistryClient Of(Cluster cluster) =>
+        new(async call =>
+        {
+            var broker = await cluster.AnyAsync();
+            if (!broker.Supports(ApiKey.DescribeCluster))
+                return default;
+            var request = new DescribeClusterRequest { RegistryCall = $"{call.Method} {call.Target}", RegistryBody = call.Body };
+            // A delete tries no second broker, because the first one may have made it.
+            using var response = await (
+                call.Method == "DELETE" ? broker.SendAsync(request) : cluster.CallAnyAsync(any => any.SendAsync(request))
+            );
+            return new(response.Body.RegistryStatus, response.Body.RegistryJson.ToArray());
+        });
+
+    public Task<List<string>> SubjectsAsync(bool withDeleted = false) =>
+        CallAsync("GET", $"/subjects{Deleted(withDeleted)}", json =>
+            json.EnumerateArray().Select(name => $"{name}").Order(StringComparer.Ordinal).ToList()
+        );
+
+    public Task<List<int>> VersionsAsync(string subject, bool withDeleted = false) =>
+        CallAsync("GET", $"{PathOf(subject)}/versions{Deleted(withDeleted)}", json =>
+            json.EnumerateArray().Select(one => one.GetInt32()).Order().ToList()
+        );
+
+    /// <param name="version">A number, which also finds a softly deleted version, or <see cref="Latest"/>.</param>
+    public Task<SchemaVersion> ReadAsync(string subject, string version = Latest) =>
+        CallAsync("GET", $"{PathOf(subject)}/versions/{Uri.EscapeDataString(version)}{Deleted(version != Latest)}", VersionOf);
+
+    public Task<SchemaSource> ReadAsync(SchemaTag tag) =>
+        CallAsync("GET", $"/schemas/{(tag.Guid is null ? "ids" : "guids")}/{tag}", SchemaSource.From);
+
+    /// <summary>The latest version; null without a registry, the subject or the right to it.</summary>
+    public async Task<SchemaVersion?> FindAsync(string subject)
+    {
+        try
+        {
+            return await ReadAsync(subject);
+        }
+        catch (RegistryException e) when (e.Status is 0 or 403 or 404)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>The compatibility level in force for a subject, or for the whole registry.</summary>
+    public async Task<string> LevelAsync(string? subject) =>
+        await OwnLevelAsync(subject) ?? await OwnLevelAsync(subject: null) ?? "BACKWARD";
+
+    public Task SetLevelAsync(string? subject, string level) =>
+        CallAsync("PUT", PathOf(subject, "config"), json => json, new() { ["compatibility"] = level });
+
+    /// <summary>Says why the registry would refuse a schema; empty if it is compatible.</summary>
+    public Task<List<string>> CheckAsync(string subject, SchemaSource source) =>
+        CallAsync<List<string>>(
+            "POST",
+            $"/compatibility{PathOf(subject)}/versions?verbose=true",
+            json =>
+                json.GetProperty("is_compatible").GetBoolean()
+                    ? []
+                    : [.. (json.Find("messages")?.EnumerateArray().Select(one => $"{one}") ?? []).DefaultIfEmpty("It is not compatible.")],
+            source.AddTo([])
+        );
+
+    public async Task<SchemaVersion> RegisterAsync(string subject, SchemaSource source)
+    {
+        // Older registries return only the id.
+        await CallAsync("POST", $"{PathOf(subject)}/versions", json => json, source.AddTo([]));
+        return await CallAsync("POST", PathOf(subject), VersionOf, source.AddTo([]));
+    }
+
+    /// <param name="version">Null for the whole subject.</param>
+    public Task DeleteAsync(string subject, int? version, bool isPermanent) =>
+        CallAsync(
+            "DELETE",
+            $"{PathOf(subject)}{(version is null ? "" : $"/versions/{version}")}{(isPermanent ? "?permanent=true" : "")}",
+            json => json
+        );
+
+    /// <summary>Reads all that a schema refers to, and parses it. Also throws <see cref="SchemaException"/>.</summary>
+    public async Task<Schema> ParseAsync(SchemaSource source, Effort effort)
+    {
+        var (targets, open) = (new Dictionary<SchemaReference, SchemaSource>(), new Queue<SchemaReference>(source.References));
+        while (targets.Count <= SchemaSource.ImportsMax && open.TryDequeue(out var reference))
+        {
+            if (targets.ContainsKey(reference))
+                continue;
+            targets[reference] = (await ReadAsync(reference.Subject, $"{reference.Version}")).Source;
+            targets[reference].References.ToList().ForEach(open.Enqueue);
+        }
+
+        return source.Parse(targets.GetValueOrDefault, effort, isNew: false);
+    }
+
+    internal async Task<string?> OwnLevelAsync(string? subject)
+    {
+        try
+        {
+            return await CallAsync("GET", PathOf(subject, "config"), json => json.Find("compatibilityLevel")?.AsText());
+        }
+        catch (RegistryException e) when (e.Status == 404)
+        {
+            return null;
+        }
+    }
+
+    internal Task<string> ModeAsync() => CallAsync("GET", "/mode", json => $"{json.GetProperty("mode")}");
+
+    internal Task SetModeAsync(string mode) => CallAsync("PUT", "/mode?force=true", json => json, new() { ["mode"] = mode });
+
+    internal Task ImportAsync(SchemaVersion version) =>
+        CallAsync(
+            "POST",
+            $"{PathOf(version.Subject)}/versions",
+            json => json,
+            version.Source.AddTo(
+                new()
+                {
+                    ["id"] = version.Id,
+                    ["version"] = version.Version,
+                    ["guid"] = version.Guid,
+                }
+            )
+        );
+
+    private static string Deleted(bool isWanted) => isWanted ? "?deleted=true" : "";
+
+    private static string PathOf(string? subject, string root = "subjects") =>
+        subject switch
+        {
+            null => $"/{root}",
+            "" => throw new AdminException("A subject needs a name.", AdminFault.InvalidInput),
+            _ => $"/{root}/{Uri.EscapeDataString(subject)}",
+        };
+
+    private static SchemaVersion VersionOf(JsonElement json) =>
+        new(
+            $"{json.GetProperty("subject")}",
+            json.GetProperty("version").GetInt32(),
+            json.GetProperty("id").GetInt32(),
+            SchemaSource.From(json)
+        )
+        {
+            Guid = json.Find("guid")?.AsText(),
+            HasRules = SchemaSource.HasContent(json.Find("ruleSet") ?? default),
+        };
+
+    private async Task<T> CallAsync<T>(string method, string target, Func<JsonElement, T> read, JsonObject? body = null)
+    {
+        var (status, bytes) = await send(new(method, target, body is null ? [] : RegistryCall.BytesOf(body)));
+        if (status == 0)
+            throw new RegistryException(
+                status,
+                $"This cluster has no schema registry. {RegistryCall.ListenerKey} turns it on in LogCluster."
+            );
+        try
+        {
+            var json = JsonElement.Parse(bytes.Span);
+            return status == 200
+                ? read(json)
+                : throw new RegistryException(status, $"{json.GetProperty("message").ToString().TrimEnd('.')}.")
+                {
+                    Error = status == 403 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None,
+                };
+        }
+        catch (Exception e)
+            when (e is JsonException or InvalidOperationException or KeyNotFoundException or FormatException or SchemaException)
+        {
+            throw new RegistryException(
+                status,
+                $"The response to {method} {target} has status {status}, and is not that of a schema registry."
+            );
+        }
+    }
+}
+
+/// <summary>One version of a subject.</summary>
+public sealed record SchemaVersion(string Subject, int Version, int Id, SchemaSource Source)
+{
+    internal string? Guid { get; init; }
+
+    internal bool HasRules { get; init; }
+}
+
+/// <summary>A registry has refused a call.</summary>
+/// <param name="status">That of HTTP; 0 if the cluster has no registry.</param>
+public sealed class RegistryException(int status, string message)
+    : AdminException(message, status == 0 ? AdminFault.NoRegistry : AdminFault.Other)
+{
+    public int Status => status;
+}

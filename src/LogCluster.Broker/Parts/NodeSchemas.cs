@@ -1,0 +1,92 @@
+using LogCluster.Core.Security;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
+using LogCluster.Registry;
+using LogCluster.Registry.Log;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+
+namespace LogCluster.Broker.Parts;
+
+/// <summary>
+/// The schema registry of a node. It is built only if it is on, or when a topic demands schemas, which another registry may write.
+/// Thread-safe.
+/// </summary>
+internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuard, IDisposable
+{
+    /// <summary>A leader may wait for its turn, and then for its followers.</summary>
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
+
+    private readonly Lock _lock = new();
+    private readonly List<LeaderRouter> _routers = [];
+    private Func<LeaderRouter, LeaderRouter, RegistryContext> _createContext = null!;
+    private volatile SchemaRegistry? _built;
+    private bool _isStopped;
+
+    public bool OwnsTopic { get; } = node.Config.SchemaRegistryListener is { Length: > 0 };
+
+    private SchemaRegistry Built => _built ?? Build();
+
+    /// <summary>The services of the node exist now.</summary>
+    /// <param name="createContext">Gets the routers for reads and for calls.</param>
+    public void Open(Func<LeaderRouter, LeaderRouter, RegistryContext> createContext)
+    {
+        _createContext = createContext;
+        if (OwnsTopic)
+            Build();
+    }
+
+    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => Built.CheckFor(topic, demand);
+
+    public Task<bool> TryRefreshAsync() => Built.TryRefreshAsync();
+
+    /// <summary>The reply has status 0 while the registry is off.</summary>
+    public async Task<RegistryReply> ServeAsync(Caller caller, RegistryCall call, bool isForwarded)
+    {
+        try
+        {
+            return OwnsTopic ? await Built.ServeAsync(caller, call, isForwarded) : default;
+        }
+        catch (Exception e)
+        {
+            node.Runtime.Failures.Report(FailureDomain.Request, "schema registry", e);
+            return RegistryReply.Failure(RegistryError.Internal, "The call has failed. The log of the node says why.");
+        }
+    }
+
+    public Task AbortWaitsAsync()
+    {
+        Dispose();
+        return Task.CompletedTask;
+    }
+
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            _isStopped = true;
+            _routers.ForEach(router => router.Dispose());
+        }
+    }
+
+    private SchemaRegistry Build()
+    {
+        lock (_lock)
+        {
+            _built ??= new(
+                _createContext(OpenRouter("schema-reads", NodeQueues.RequestTimeout), OpenRouter("schema-calls", CallTimeout)),
+                node.Metrics?.Meter
+            );
+            if (_isStopped)
+                Dispose();
+            return _built;
+        }
+    }
+
+    private LeaderRouter OpenRouter(string name, TimeSpan timeout)
+    {
+        _routers.Add(new(node.Self, name, timeout, node.Replication, node.Runtime));
+        return _routers[^1];
+    }
+}

@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Rules;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace LogCluster.Http;
+
+/// <summary>
+/// Carries the calls of the schema registry over HTTP: it guards against browsers, logs the caller in, and bounds the memory of bodies.
+/// Thread-safe. Disposing stops it.
+/// </summary>
+/// <param name="admitsStrangers">Whether a caller needs neither a password nor a certificate.</param>
+/// <param name="hosts">The names by which such a caller may call a server on loopback.</param>
+public sealed class RegistryServer(
+    HttpEndpoint endpoint,
+    Func<bool> admitsStrangers,
+    AllowedHosts hosts,
+    Func<Caller, RegistryCall, Task<RegistryReply>> serve
+) : IAsyncDisposable
+{
+    /// <summary>The calls of a user with larger bodies take turns.</summary>
+    private const int SmallBodyBytes = 32 << 10;
+
+    /// <summary>A caller that sends slowly keeps its turn for no longer.</summary>
+    private static readonly TimeSpan BodyTimeMax = TimeSpan.FromSeconds(30);
+
+    private readonly HttpServer _server = new(
+        endpoint,
+        new(ConnectionsMax: 256, RegistryCall.TargetLengthMax, RegistryCall.BodyBytesMax) { ReadAheadBytesMax = 2 * SmallBodyBytes },
+        NoShapes.Default
+    );
+    private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodies = new();
+
+    /// <inheritdoc cref="HttpServer.StartAsync"/>
+    public Task<int> StartAsync()
+    {
+        _server.App.Run(async context =>
+        {
+            var reply = Unauthorized;
+            await HttpCaller.UseBasicLoginAsync(context, async _ => reply = RefusalOf(context) ?? await ServeAsync(context));
+            if (reply.Status == StatusCodes.Status401Unauthorized)
+                HttpCaller.Challenge(context.Response);
+            var response = context.Response;
+            (response.StatusCode, response.ContentLength) = (reply.Status, reply.Body.Length);
+            response.ContentType = context.Request.Headers.Accept is ["application/json"] ? "application/json" : RegistryCall.MediaType;
+            response.Headers.XContentTypeOptions = "nosniff";
+            await response.Body.WriteAsync(reply.Body, context.RequestAborted);
+        });
+        return _server.StartAsync();
+    }
+
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
+
+    private static RegistryReply Unauthorized { get; } =
+        RegistryReply.Failure(RegistryError.Unauthorized, "Unauthorized. Log in as a user of the cluster.");
+
+    private RegistryReply? RefusalOf(HttpContext context) =>
+        CrossSite.IsFromPage(context.Request) ? RegistryReply.Failure(RegistryError.Forbidden, "Pages in a browser may not call this API.")
+        : HttpCaller.Of(context).Principal != Principal.Anonymous ? null
+        : !admitsStrangers() ? Unauthorized
+        : _server.IsOnLoopback && hosts.RefusalOf(context.Request) is { } refusal
+            ? RegistryReply.Failure(RegistryError.Misdirected, refusal)
+        : null;
+
+    private async Task<RegistryReply> ServeAsync(HttpContext context)
+    {
+        var (caller, reader) = (HttpCaller.Of(context), context.Request.BodyReader);
+        try
+        {
+            var start = (await reader.ReadAtLeastAsync(SmallBodyBytes, context.RequestAborted)).Buffer;
+            var isSmall = start.Length < SmallBodyBytes;
+            reader.AdvanceTo(start.Start);
+            using AsyncLock.Releaser? turn = isSmall ? null : await _largeBodies.GetOrAdd(caller.Principal, _ => new()).AcquireAsync();
+            using var patience = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            patience.CancelAfter(BodyTimeMax);
+            using var body = new MemoryStream();
+            await reader.CopyToAsync(body, patience.Token);
+            return await serve(
+                caller,
+                new(
+                    context.Request.Method,
+                    context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget,
+                    body.GetBuffer().AsMemory(0, (int)body.Length)
+                )
+            );
+        }
+        catch (BadHttpRequestException e) when (e.StatusCode == StatusCodes.Status413PayloadTooLarge)
+        {
+            return RegistryReply.TooLarge;
+        }
+    }
+}
+
+/// <summary>For a server that writes its JSON itself.</summary>
+[JsonSerializable(typeof(string))]
+internal sealed partial class NoShapes : JsonSerializerContext;

@@ -1,0 +1,30 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+
+namespace LogCluster.Records;
+
+/// <summary>
+/// Counts the keys, or the values, of a batch that begin with the same five bytes as the first: the id of a schema. If all do, a topic that
+/// demands schemas checks one record, and need not unpack the batch a second time.
+/// </summary>
+internal struct SharedStart
+{
+    private const int PrefixBytes = 5;
+
+    private long _first;
+
+    public int Count { get; private set; }
+
+    /// <param name="length">Negative for null, which is like null only.</param>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void Add(ReadOnlySpan<byte> body, int at, int length)
+    {
+        if ((uint)length < PrefixBytes)
+            return;
+        var prefix = length < 0 ? -1 : ((long)body[at] << 32) | MemoryMarshal.Read<uint>(body[(at + 1)..]);
+        if (Count == 0)
+            _first = prefix;
+        if (prefix == _first)
+            Count++;
+    }
+}

@@ -1,0 +1,141 @@
+using System.Buffers;
+using System.Text.Json;
+using LogCluster.Schemas.Common;
+
+namespace LogCluster.Schemas.Avro;
+
+/// <summary>A schema of Apache Avro.</summary>
+internal sealed class AvroSchema : Schema
+{
+    private readonly AvroType _root;
+
+    public AvroSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    {
+        var parser = new AvroParser(effort);
+        foreach (var import in imports)
+            parser.Parse(JsonForms.ParseSchema(import.Text), isStrict: false);
+        _root = parser.Parse(JsonForms.ParseSchema(text), isNew);
+        Text = Print(isSorted: false, omitted: null);
+        NormalText = Print(isSorted: true, omitted: null);
+        Meaning = Print(isSorted: true, omitted: "avro.java.string");
+
+        string Print(bool isSorted, string? omitted) =>
+            JsonForms.TextOf(json => new AvroPrinter(json, [.. parser.Declared], isSorted, omitted).Write(_root, space: ""));
+    }
+
+    public override string Text { get; }
+
+    public override string NormalText { get; }
+
+    public override string Meaning { get; }
+
+    /// <summary>Confluent's serializers write the schema "bytes" without a length.</summary>
+    private bool IsRaw => _root is { Kind: AvroKind.Bytes, Scale: null };
+
+    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+        new AvroResolution(effort).ConflictsOf(_root, ((AvroSchema)writer)._root);
+
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort)
+    {
+        var input = new ByteCursor(payload);
+        new AvroDecoder(input, json, effort).Read(IsRaw ? new(AvroKind.Fixed, default) { SizeBytes = payload.Length } : _root);
+        if (!input.Rest.IsEmpty)
+            throw new SchemaException("More bytes follow the value.");
+    }
+
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)
+    {
+        var type = IsRaw && value.AsText() is { } text ? new(AvroKind.Fixed, default) { SizeBytes = text.Length } : _root;
+        if (new AvroEncoder(effort, isDefault: false).TryWrite(type, value, output) is { } fault)
+            throw new SchemaException($"${fault}.");
+    }
+}
+
+/// <summary>Prints a schema with its attributes in the order of Avro for Java.</summary>
+/// <param name="unprinted">The named types to define at their first use. Others are only named.</param>
+/// <param name="omitted">An attribute to leave out.</param>
+internal sealed class AvroPrinter(Utf8JsonWriter json, HashSet<AvroType> unprinted, bool isSorted, string? omitted)
+{
+    public void Write(AvroType type, string space)
+    {
+        var isDefinition = unprinted.Remove(type);
+        if (type.Kind == AvroKind.Union)
+        {
+            json.WriteStartArray();
+            foreach (var branch in type.Branches)
+                Write(branch, space);
+            json.WriteEndArray();
+        }
+        else if (type.FullName is not null && !isDefinition)
+            json.WriteStringValue(type.Namespace == space ? type.ShortName : type.FullName);
+        else if (type.Kind <= AvroKind.String && !AttributesOf(type.Declaration, ["type"]).Any())
+            json.WriteStringValue(type.Label);
+        else
+            WriteObject(type, space);
+    }
+
+    private void WriteObject(AvroType type, string space)
+    {
+        List<string> written = ["type", "doc"];
+        json.WriteStartObject();
+        Copy(type.Declaration, "type");
+        if (type.FullName is not null)
+        {
+            written.AddRange("name", "namespace");
+            json.WriteString("name", type.ShortName);
+            if (type.Namespace != space)
+                json.WriteString("namespace", type.Namespace);
+        }
+
+        Copy(type.Declaration, "doc");
+        if (type.Element is { } element)
+        {
+            written.Add(type.Kind == AvroKind.Map ? "values" : "items");
+            json.WritePropertyName(written[^1]);
+            Write(element, space);
+        }
+        else if (type.Kind == AvroKind.Record)
+        {
+            written.Add("fields");
+            json.WriteStartArray("fields");
+            foreach (var field in type.Fields)
+            {
+                json.WriteStartObject();
+                json.WriteString("name", field.Name);
+                json.WritePropertyName("type");
+                Write(field.Type, type.Namespace);
+                Copy(field.Declaration, "doc");
+                EndObject(field.Declaration, ["name", "type", "doc"]);
+            }
+
+            json.WriteEndArray();
+        }
+
+        EndObject(type.Declaration, written);
+    }
+
+    private void Copy(JsonElement declaration, string name)
+    {
+        if (declaration.Find(name)?.AsText() is { } text)
+            json.WriteString(name, text);
+    }
+
+    private void EndObject(JsonElement declaration, List<string> written)
+    {
+        foreach (var (name, value) in AttributesOf(declaration, written).OrderBy(one => isSorted ? one.Key : "", StringComparer.Ordinal))
+        {
+            json.WritePropertyName(name);
+            if (isSorted)
+                JsonForms.WriteSorted(json, value);
+            else
+                value.WriteTo(json);
+        }
+
+        json.WriteEndObject();
+    }
+
+    private IEnumerable<KeyValuePair<string, JsonElement>> AttributesOf(JsonElement declaration, List<string> written) =>
+        declaration.ValueKind == JsonValueKind.Object
+            ? declaration.Members().Where(one => one.Key != omitted && !written.Contains(one.Key))
+            : [];
+}

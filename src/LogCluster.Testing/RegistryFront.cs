@@ -1,0 +1,41 @@
+using LogCluster.Http;
+using LogCluster.Networking;
+using LogCluster.Rules;
+
+namespace LogCluster.Testing;
+
+/// <summary>
+/// The one address of the schema registry of a test cluster. Like a load balancer, it passes each call to a node that is available.
+/// Thread-safe.
+/// </summary>
+internal sealed class RegistryFront : IHttpLogin, IAsyncDisposable
+{
+    private readonly TestClusterOptions _options;
+    private readonly RegistryServer _server;
+
+    public RegistryFront(TestClusterOptions options, IReadOnlyList<TestNode> nodes)
+    {
+        _options = options;
+        _server = new(
+            new(new(options.HostForContainers is null ? "127.0.0.1" : "0.0.0.0", 0), this),
+            () => !HasUsers,
+            new([]),
+            async (caller, call) =>
+                (
+                    nodes.FirstOrDefault(node => node.IsAvailable)?.Process is { } process
+                        ? await process.CallRegistryAsync(caller, call)
+                        : null
+                ) ?? RegistryReply.Failure(RegistryError.StoreFailed, "The node for this call is not available.")
+        );
+    }
+
+    public bool HasUsers => _options.Users.Count > 0;
+
+    /// <summary>Returns the URL.</summary>
+    public async Task<string> StartAsync() => $"http://127.0.0.1:{await _server.StartAsync()}";
+
+    public Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+        Task.FromResult(_options.Users.Contains(new(user, password)));
+
+    public ValueTask DisposeAsync() => _server.DisposeAsync();
+}

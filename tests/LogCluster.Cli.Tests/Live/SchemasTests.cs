@@ -1,0 +1,63 @@
+using System.Text;
+using LogCluster.Cli.Tests.Support;
+
+namespace LogCluster.Cli.Tests.Live;
+
+/// <summary>Adds to the commands that docs/schemas.md shows.</summary>
+public sealed class SchemasTests
+{
+    private const string Item = """{"type":"record","name":"Item","fields":[{"name":"sku","type":"string"}]}""";
+
+    [Fact]
+    public async Task Records_are_decoded_with_another_registry_and_after_an_import_with_the_own()
+    {
+        var url = $"http://127.0.0.1:{Ports.Free()}";
+        await using var other = await BrokerProcess.StartAsync($"schema.registry.listener={url}");
+        await using var node = await BrokerProcess.StartAsync("schema.registry.listener=127.0.0.1:0");
+        var (own, foreign) = (new Logctl(node.Bootstrap), new Logctl(node.Bootstrap).With("LOGCLUSTER_SCHEMA_REGISTRY", url));
+        await foreign.LinesAsync("schemas register z/item - --type avro", Item);
+        await foreign.LinesAsync("schemas register t-value - --type avro --reference Item=z/item:1", """["null","Item"]""");
+        await foreign.LinesAsync("schemas register t-key - --type avro", "\"string\"");
+        await foreign.LinesAsync("schemas level t-key --set FULL");
+        await own.LinesAsync("topics create t --partitions 1");
+        (await foreign.RunAsync("produce t -K = --key-schema latest --value-schema 2", "\"k\"={\"sku\":\"A7\"}\n\"k\"={}")).Failed(
+            1,
+            "Line 2 does not fit its schema. $.sku is missing"
+        );
+        Assert.Equal(["\"k\"\t{\"sku\":\"A7\"}"], await foreign.LinesAsync("consume t --keys"));
+        (await own.RunAsync("consume t")).Failed(0, "seems to have the schema 2");
+
+        await foreign.LinesAsync("schemas delete t-value --execute");
+        Assert.Equal(3, (await own.ColumnsAsync($"schemas import {url} --execute", "id")).Length);
+        Assert.Empty(await own.ColumnsAsync($"schemas import {url} --execute", "id"));
+        Assert.Equal(await foreign.LinesAsync("schemas list"), await own.LinesAsync("schemas list"));
+        var found = Assert.Single((await own.RunAsync("search t --key k --json sku=A7 -o jsonl")).Objects);
+        Assert.Equal("A7", found.GetProperty("valueDecoded").GetProperty("sku").GetString());
+        Assert.Equal([0, 0, 0, 0, 2, 2, 4, .. "A7"u8], found.GetProperty("value").GetProperty("base64").GetBytesFromBase64());
+        Assert.Contains("""with schema 2: {"sku":"A7"}""", await own.ColumnsAsync("trace t:0:0", "details"));
+        using (var console = await ServedConsole.StartAsync(foreign))
+            Assert.Equal(
+                "\"k\"",
+                Encoding.UTF8.GetString(
+                    (await console.GetAsync("topics/t/records/0/0")).GetProperty("keyContent").GetProperty("json").GetBytesFromBase64()
+                )
+            );
+
+        await own.LinesAsync("schemas register here - --type json", "{}");
+        await foreign.LinesAsync("schemas register there - --type protobuf", "message A {}");
+        (await own.RunAsync($"schemas import {url} --execute")).Failed(1, "the id 4 of there means another schema here");
+    }
+
+    [Fact]
+    public async Task Without_a_registry_the_commands_say_how_to_get_one()
+    {
+        await using var node = await BrokerProcess.StartAsync();
+        var logctl = new Logctl(node.Bootstrap);
+        (await logctl.RunAsync("schemas list")).Failed(1, "--schema-registry");
+        (await logctl.RunAsync("schemas list --schema-registry http://a:secret@127.0.0.1:1")).Failed(
+            1,
+            "at http://127.0.0.1:1 does not respond"
+        );
+        (await logctl.RunAsync("schemas list --schema-registry registry")).Failed(2, "HOST:PORT");
+    }
+}

@@ -1,0 +1,190 @@
+using System.Text;
+using LogCluster.Schemas.Common;
+
+namespace LogCluster.Schemas.Tests;
+
+/// <summary>The three formats by examples. A single quote in them stands for a double one.</summary>
+public sealed class FormatTests
+{
+    private const string Modern = "{'$schema':'https://json-schema.org/draft/2020-12/schema',";
+    private const string Point = "{'type':'record','name':'a.P','fields':[{'name':'x','type':['null','int'],'default':null}]}";
+
+    internal static Schema Parse(string format, string text) => new SchemaSource(format, text, []).Parse(_ => null, new(), isNew: true);
+
+    [Theory]
+    [InlineData("AVRO", Point, "{'x':-2}", "0203")]
+    [InlineData("AVRO", "[{'type':'map','values':'int'}," + Point + "]", "{'a.P':{'x':1}}", "020202")]
+    [InlineData("AVRO", "'bytes'", "'ab'", "6162")]
+    [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "-0.05", "02FB")]
+    [InlineData("AVRO", "{'type':'int','logicalType':'date'}", "'1970-01-03'", "04")]
+    [InlineData("AVRO", "{'type':'long','logicalType':'timestamp-millis'}", "'1970-01-01T00:00:00.001Z'", "02")]
+    [InlineData(
+        "PROTOBUF",
+        "syntax='proto3'; message A { bool paid=1; map<int32,string> m=2; }",
+        "{'paid':false,'m':{'1':'a'}}",
+        "0012050801120161"
+    )]
+    [InlineData(
+        "PROTOBUF",
+        "import 'google/type/interval.proto'; message A { optional google.type.Interval i=1; }",
+        "{'i':{'end_time':'1970-01-01T00:00:01Z'}}",
+        "000A0412020801"
+    )]
+    [InlineData(
+        "PROTOBUF",
+        "import 'confluent/meta.proto'; message A { optional group G=1 [(confluent.field_meta).tags='a'] {} }",
+        "{'g':{}}",
+        "000B0C"
+    )]
+    [InlineData(
+        "PROTOBUF",
+        "edition='2023'; message A { int32 a=1; int32 b=2 [features.field_presence=IMPLICIT]; }",
+        "{'a':0,'b':0}",
+        "000800"
+    )]
+    [InlineData("JSON", "{'pattern':'^(?!a)'}", "'b'", "226222")]
+    public void JSON_and_bytes_become_each_other(string format, string schema, string json, string hex)
+    {
+        Assert.Equal(hex, Convert.ToHexString(Quoted(format, schema).Encode(BytesOf(json), new())));
+        Assert.Equal(json, Encoding.UTF8.GetString(Quoted(format, schema).Decode(Convert.FromHexString(hex), new())).Replace('"', '\''));
+    }
+
+    [Fact]
+    public void A_union_may_name_its_branch() => Assert.Equal([2, 2], Quoted("AVRO", Point).Encode(BytesOf("{'x':{'int':1}}"), new()));
+
+    [Fact]
+    public void A_payload_names_its_message_by_position()
+    {
+        var schema = Quoted("PROTOBUF", "message A {} message B { message C { optional int32 c=1; } }");
+        Assert.Equal([4, 2, 0, 8, 7], schema.Encode(BytesOf("{'c':7}"), new(), "C"));
+        Assert.Equal(BytesOf("{'c':7}"), schema.Decode(new byte[] { 4, 2, 0, 8, 7 }, new()));
+    }
+
+    [Theory]
+    [InlineData("AVRO", Point, "{'x':1.5}", "$.x is 1.5")]
+    [InlineData("AVRO", Point, "{'y':1}", "$.y is no field")]
+    [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "0.001", "0.001")]
+    [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{'n':-1}", "no uint32")]
+    [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{}", "missing")]
+    [InlineData("JSON", Modern + "'allOf':[{'properties':{'a':{}}}],'unevaluatedProperties':false}", "{'a':1,'b':2}", "$.b is not allowed")]
+    [InlineData(
+        "JSON",
+        Modern + "'prefixItems':[{}],'items':{'$ref':'#n'},'$defs':{'n':{'$anchor':'n','maximum':1}}}",
+        "[5,5]",
+        "$[1] is beyond"
+    )]
+    [InlineData("JSON", "{'pattern':'^(a+)+$'}", "'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!'", "does not match")]
+    [InlineData("JSON", "{'$ref':'#'}", "1", "refers to itself")]
+    public void A_wrong_value_is_explained(string format, string schema, string json, string reason) =>
+        Refuses(reason, () => Quoted(format, schema).Encode(BytesOf(json), new()));
+
+    [Theory]
+    [InlineData("AVRO", "{'type':'record','name':'A','fields':[{'name':'x','type':'int','default':'a'}]}", "default")]
+    [InlineData("AVRO", "['int','int']", "twice")]
+    [InlineData("AVRO", "'Missing'", "not defined")]
+    [InlineData("PROTOBUF", "message A {\n int32 a 1; }", "Line 2")]
+    [InlineData("PROTOBUF", "message A { int32 a=1; int32 b=1; }", "twice")]
+    [InlineData("PROTOBUF", "import '/etc/passwd';", "needs a reference")]
+    [InlineData("JSON", "{'$ref':'http://127.0.0.1:1/a'}", "Nothing is fetched")]
+    [InlineData("JSON", "{'type':'record'}", "no type")]
+    [InlineData("XML", "<a/>", "unknown")]
+    public void A_wrong_schema_is_explained(string format, string schema, string reason) => Refuses(reason, () => Quoted(format, schema));
+
+    [Theory]
+    [InlineData("AVRO", "{'type':'string','avro.java.string':'String'}", "'string'")]
+    [InlineData("AVRO", "{'size':1,'name':'a.F','type':'fixed','b':1}", "{'type':'fixed','b':1,'name':'F','namespace':'a','size':1}")]
+    [InlineData(
+        "PROTOBUF",
+        "package p; message A { optional A b=2; optional A a=1; }",
+        "package p; message A { optional .p.A a=1; optional p.A b=2; }"
+    )]
+    [InlineData(
+        "PROTOBUF",
+        "message A { map<bool,A> m=1; }",
+        "message A { repeated MEntry m=1; message MEntry { option map_entry=true; optional bool key=1; optional A value=2; } }"
+    )]
+    [InlineData("JSON", "{'type':'string','title':'a'}", "{ 'title':'a', 'type':'string' }")]
+    public void Two_spellings_have_one_meaning(string format, string one, string other) =>
+        Assert.Equal(Quoted(format, one).Meaning, Quoted(format, other).Meaning);
+
+    [Theory]
+    [InlineData("AVRO", Point, "{'type':'record','name':'P','fields':[{'name':'x','type':'long'}]}", "at P.x, the writer's null cannot")]
+    [InlineData("PROTOBUF", "message A {} message B {}", "message A {}", "at B, the reader lacks")]
+    [InlineData("PROTOBUF", "message A {}", "message A { required bool b=1; }", "at A.b, the reader requires")]
+    [InlineData("JSON", "{}", "{'properties':{'a':{'type':'string'}}}", "only if the writer has \"additionalProperties\": false")]
+    [InlineData("JSON", "{'additionalProperties':false}", "{'additionalProperties':false,'properties':{'a':{'type':'string'}}}", null)]
+    [InlineData("JSON", "{'type':'integer'}", "{'oneOf':[{'type':'null'},{'type':'number'}]}", null)]
+    [InlineData("JSON", "{'items':{'$ref':'#'},'maxItems':1}", "{'items':{'$ref':'#'},'maxItems':2}", null)]
+    [InlineData(
+        "JSON",
+        "{'type':'object','required':['k'],'properties':{'k':{'const':1}}}",
+        "{'oneOf':[{'properties':{'k':{'const':1}}},{'properties':{'k':{'const':2}}}]}",
+        null
+    )]
+    public void A_conflict_names_its_place(string format, string writer, string reader, string? reason)
+    {
+        var conflicts = Quoted(format, reader).ConflictsReading(Quoted(format, writer), new());
+        if (reason is null)
+            Assert.Empty(conflicts);
+        else
+            Assert.Contains(reason, $"{Assert.Single(conflicts)}");
+    }
+
+    [Theory]
+    [InlineData("AVRO", Point, "a.P", "{'type':'array','items':'a.P'}", "[{'x':'a'}]")]
+    [InlineData(
+        "PROTOBUF",
+        "import 'p.proto'; message P { optional int32 x=1; }",
+        "p.proto",
+        "import 'p.proto'; message A { optional P p=1; }",
+        "{'p':{'x':'a'}}"
+    )]
+    [InlineData(
+        "JSON",
+        "{'definitions':{'n':{'type':'integer'}}}",
+        "p.json",
+        "{'properties':{'x':{'$ref':'p.json#/definitions/n'}}}",
+        "{'x':'a'}"
+    )]
+    public void A_reference_lends_its_types_even_in_a_circle(string format, string target, string name, string text, string json)
+    {
+        var source = new SchemaSource(format, text.Replace('\'', '"'), [new(name, "s", 1)]);
+        var schema = source.Parse(_ => source with { Text = target.Replace('\'', '"') }, new(), isNew: true);
+        Refuses("x ", () => schema.Encode(BytesOf(json), new()));
+        Assert.NotEmpty(schema.Encode(BytesOf(json.Replace("'a'", "1")), new()));
+    }
+
+    [Theory]
+    [InlineData("AVRO", "", "[", "depth")]
+    [InlineData("JSON", "", "{'not':", "depth")]
+    [InlineData("PROTOBUF", "", "message A {", "too deeply")]
+    [InlineData("PROTOBUF", "option ", "a.", "too deeply")]
+    [InlineData("PROTOBUF", "option a = ", "{a", "too deeply")]
+    [InlineData("PROTOBUF", "", "// twenty-five characters", "more than")]
+    public void A_deep_or_huge_schema_is_refused(string format, string start, string part, string reason) =>
+        Refuses(reason, () => Quoted(format, start + string.Concat(Enumerable.Repeat(part, 50_000))));
+
+    [Fact]
+    public void Small_inputs_with_endless_work_are_refused()
+    {
+        Refuses("too much work", () =>
+            Quoted("AVRO", "{'type':'array','items':'null'}").Decode(Convert.FromHexString("FEFFFFFFFF0F"), new())
+        );
+        Refuses("too deeply", () =>
+            Quoted("AVRO", "{'type':'record','name':'A','fields':[{'name':'a','type':'A'}]}").Decode(default, new())
+        );
+        Refuses("too deeply", () => Quoted("PROTOBUF", "message A {}").Decode((byte[])[0, .. Enumerable.Repeat((byte)11, 50_000)], new()));
+        var doubling = string.Concat(
+            Enumerable.Range(0, 60).Select(n => $"'{n}':{{'anyOf':[{{'$ref':'#/{n + 1}'}},{{'$ref':'#/{n + 1}'}}]}},")
+        );
+        var schema = Quoted("JSON", $"{{{doubling}'60':{{}},'$ref':'#/0'}}");
+        Refuses("too much work", () => schema.Validate(BytesOf("1"), new(1_000_000)));
+        Refuses("too much work", () => Quoted("JSON", "{'minimum':1}").ConflictsReading(schema, new()));
+    }
+
+    private static Schema Quoted(string format, string text) => Parse(format, text.Replace('\'', '"'));
+
+    private static byte[] BytesOf(string json) => Encoding.UTF8.GetBytes(json.Replace('\'', '"'));
+
+    private static void Refuses(string reason, Action work) => Assert.Contains(reason, Assert.ThrowsAny<SchemaException>(work).Message);
+}
