@@ -70,13 +70,13 @@ public static class WarningText
             PlanWarning.ConsumersPaused => "The consumers pause for a moment, and then go on.",
             PlanWarning.MessageSkipped => "No consumer gets this message again. All others stay as they are.",
             PlanWarning.RedrivenLettersEnded => "The letters that have been sent back, now or earlier, then leave this queue.",
-            PlanWarning.MessagesPurged w => $"This ends all messages that wait, now {w.Count}. You cannot undo it."
+            PlanWarning.MessagesPurged w => $"This ends all messages that wait, now {w.Count}. Only a backup can undo it."
                 + (w.KeptCount == 0 ? "" : $" Consumers keep {Plural.Of(w.KeptCount, "unacknowledged message")}."),
             PlanWarning.UnacknowledgedMoved w =>
                 $"That includes {Plural.Of(w.Count, "unacknowledged message")}, which a consumer may finish as well.",
             PlanWarning.QueueDeleted w =>
                 $"This deletes the queue {w.Queue} with {(w.MessageCount is { } count ? Plural.Of(count, "message") : "its messages")}"
-                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. You cannot undo it.",
+                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. Only a backup can undo it.",
             PlanWarning.ShareGroupDeleted w => $"The share group {w.Group} forgets which records it has finished. You cannot undo it."
                 + (w.Topics.Count == 0 ? "" : $" The records stay in {Excerpt.OfNames([.. w.Topics])}."),
             PlanWarning.TopicOfQueue(var queue, true) => $"The AMQP queue {QueueText.TitleOf(queue)} goes with its topic {queue.Topic}.",

@@ -30,8 +30,9 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
             chosen = await ReadAsync(archive, Math.Min(timeMs, chosen.Point.TimeMs - 1));
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
             throw new InvalidDataException($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}");
-        var deleted = chosen.Deleted.Select(item => item.Name).Distinct(StringComparer.Ordinal);
-        if (chosen.Deleted.LastOrDefault() is { } last)
+        var earlier = chosen.Deleted.Where(item => !chosen.IsWide || !chosen.Topics.Exists(topic => topic.Name == item.Name)).ToList();
+        var deleted = earlier.Select(item => item.Name).Distinct(StringComparer.Ordinal);
+        if (earlier is [.., var last])
             notes.Add(
                 chosen.IsWide
                     ? $"Only earlier points have {Excerpt.OfNames([.. deleted])}. Restore those by name."

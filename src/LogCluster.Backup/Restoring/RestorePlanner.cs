@@ -68,6 +68,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         if (!Selection.IsWide && plan.Report.Items[0] is { State: (sbyte)RestoreState.Exists } taken)
             throw new InvalidDataException(
                 $"the {taken.Kind} {taken.Name} exists, and a restore never writes over one; give the copy another name with --as"
+                    + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
             );
     }
 
@@ -156,6 +157,23 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
         if ((RestoreState)item.State == RestoreState.Pending)
             plan.Queues.Add(new(saved, target, topic, item));
+        if (Selection.Scope == RestoreScope.Queue && (RestoreState)item.State == RestoreState.Pending)
+            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "open message")}.");
+    }
+
+    private long CountOpen(QueueRecord queue)
+    {
+        var finished = plan
+            .Point.Shares.Where(share => (share.Group, share.TopicId) == (queue.Resource, queue.TopicId))
+            .ToLookup(share => share.Partition, share => VersionPrefix.DecodeRecord<ShareSnapshotValue>(share.State, out _));
+        return _saved[queue.Topic]
+            .Partitions.Sum(saved =>
+                saved.EndOffset
+                - finished[saved.Index]
+                    .Select(state => state.StartOffset + Math.Max(0, state.DeliveryCompleteCount))
+                    .Append(saved.StartOffset)
+                    .Max()
+            );
     }
 
     private RestoreState StateOf(QueueRecord saved, QueueRecord target)

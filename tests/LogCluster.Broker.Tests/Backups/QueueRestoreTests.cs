@@ -39,7 +39,11 @@ public sealed class QueueRestoreTests
             await cluster.Delay(TimeSpan.FromSeconds(5));
             await cluster.BackUpAsync();
 
-            await cluster.RestoreAsync(Jobs());
+            Assert.Contains(
+                "At that time jobs had up to 2 open messages.",
+                (await cluster.RestoreAsync(Jobs())).Notes,
+                StringComparer.Ordinal
+            );
             await channel.DeclareAsync("jobs", new() { [argument] = value, ["x-message-ttl"] = 5_000 });
             Assert.True(await channel.PublishAsync("amq.fanout", "", "new"));
             Assert.Equal(["held", "waiting", "new"], await channel.DrainAsync("jobs"));

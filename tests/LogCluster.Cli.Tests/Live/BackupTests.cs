@@ -26,6 +26,9 @@ public sealed class BackupTests : IDisposable
         (await logctl.RunAsync("restore topic hurt --execute")).Failed(1, "never writes over");
         (await logctl.RunAsync("restore topic other")).Failed(1, "has no topic other");
 
+        await logctl.LinesAsync("backup stop");
+        (await logctl.RunAsync($"backup start {_directory.Path} --keep 1m")).Failed(1, "add --delete-older");
+
         await node.KillAsync();
         var pack = Assert.Single(Directory.GetFiles(_directory.Path, "*.pack", SearchOption.AllDirectories));
         await File.WriteAllTextAsync(pack, "rot");

@@ -36,6 +36,8 @@ public sealed class GoldenTests
             typeof(QueueNotes),
             typeof(QueueOutline),
             typeof(DeclaredNotes),
+            typeof(BackupRequest),
+            typeof(BackupResponse),
             typeof(GroupNotes),
             typeof(TrafficReport),
             typeof(OffsetChangeKey),

@@ -31,6 +31,7 @@ internal static class BackupCommand
         };
         var lag = Parameter.WithValue<string?>("--lag", "DURATION", "The backup is at most so far behind. At first 5m.");
         var keep = Parameter.WithValue<string?>("--keep", "DURATION", "How long you can go back. At first 7d.");
+        var deleteOlder = new Option<bool>("--delete-older") { Description = "Allows a shorter --keep that deletes points at once." };
         return new LogctlCommand(
             "start",
             "Turns the backup on, or changes its settings.",
@@ -41,6 +42,7 @@ internal static class BackupCommand
             address,
             lag,
             keep,
+            deleteOlder,
             options.Throttle,
             options.KeyFile,
         }.WithChange(common, async context =>
@@ -53,6 +55,8 @@ internal static class BackupCommand
                 RetentionMs = DurationMsOf(context, keep),
                 BytesPerSecond = options.RateOf(context),
             };
+            if (request.RetentionMs > 0 && !context.Get(deleteOlder))
+                await RefuseLossAsync(context, request.RetentionMs);
             if (context.OnlyPreviews(request.Address.Length > 0 ? $"back up to {request.Address}" : "change the settings of the backup"))
                 return;
             var status = (await context.Admin.Backups.CallAsync(BackupAction.Start, request)).Status!;
@@ -60,6 +64,17 @@ internal static class BackupCommand
             if (status.LacksCredentials)
                 Say(context, FindingText.Of(new Finding.BackupWithoutKey()));
         });
+    }
+
+    private static async Task RefuseLossAsync(CommandContext context, long retentionMs)
+    {
+        var status = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!;
+        // A backup that is off does not know its oldest point.
+        if (status.BackupId.Length > 0 && retentionMs < status.RetentionMs && status.OldestMs < status.WallClockMs - retentionMs)
+            throw new LogctlException(
+                $"That would delete all points older than {Units.ExactDuration(retentionMs)}, and with them the last copies of "
+                    + "deleted topics. If you mean that, add --delete-older."
+            );
     }
 
     private static LogctlCommand Status(CommonOptions common) =>
@@ -89,6 +104,8 @@ internal static class BackupCommand
             if (status.Address.Length > 0)
                 Say(context, SettingsOf(status));
             Say(context, status.CompleteMs >= 0 ? ReachOf(status) : FindingText.Of(BackupChecks.SummaryOf(status)));
+            if (status is { Address: "", BackupId.Length: > 0 })
+                Say(context, "The points from before its stop can still be restored, with --from ADDRESS.");
             foreach (var problem in BackupChecks.Of(status).Problems)
                 Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
             return status.Address.Length == 0 || status.IsLate ? ExitCode.Failed : ExitCode.Done;

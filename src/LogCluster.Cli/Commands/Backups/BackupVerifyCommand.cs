@@ -43,6 +43,10 @@ internal static class BackupVerifyCommand
             await CheckTopicsAsync(context, archive, point, faults);
             CheckCredentials(context, point, key, faults);
             faults.ForEach(fault => Say(context, $"Problem: {fault}."));
+            foreach (var gone in point.Deleted.Where(item => item.VirtualHost.Length == 0))
+                Say(context, $"The deleted topic {gone.Name} is not in this point. To check it, use --at {TimeText.ToIso(gone.TimeMs)}.");
+            if (faults.Count > 0)
+                Say(context, "If the cluster still has a damaged topic, copy it again: logctl backup now --again TOPIC");
             var subject = $"The point of {TimeText.ToIso(point.TimeMs)} in backup {archive.Id}";
             Say(context, faults.Count == 0 ? $"{subject} is sound." : $"{subject} can restore the topics that are ok.");
             return faults.Count == 0 ? ExitCode.Done : ExitCode.Failed;

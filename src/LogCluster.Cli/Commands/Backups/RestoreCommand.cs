@@ -167,6 +167,8 @@ internal static class RestoreCommand
             Say(context, note);
         foreach (var item in report.Items.Where(item => item.Problem.Length > 0))
             Say(context, $"The {item.Kind} {item.Name} cannot be restored: {item.Problem}.");
+        if (!isPreview && report.Items.Exists(item => item.Problem.Length > 0))
+            Say(context, "Before you try another point with --at, free the names: logctl restore cancel");
         if (report.Problem.Length > 0)
             Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
         if (!isPreview && report.Items.Exists(item => (RestoreState)item.State == RestoreState.Restored))

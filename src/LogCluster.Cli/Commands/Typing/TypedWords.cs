@@ -197,7 +197,10 @@ internal static class TypedWords
     private static WrongCommandLineException UnknownCommand(Command root, Command command, string word, List<string> words)
     {
         var known = command.Subcommands.Select(candidate => candidate.Name).ToList();
-        var elsewhere = NearestWord.SynonymOf(word, known) is null ? FindElsewhere(root, command, word, words) : null;
+        var elsewhere =
+            word == "undelete" ? "logctl restore"
+            : NearestWord.SynonymOf(word, known) is null ? FindElsewhere(root, command, word, words)
+            : null;
         return new(
             $"{PathOf(command)} has no command "
                 + $"{word}.{(elsewhere is null ? NearestWord.Suggest(word, known) : $" Did you mean {elsewhere}?")}{TryHelp(command)}"
