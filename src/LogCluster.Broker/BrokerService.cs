@@ -229,6 +229,7 @@ internal sealed class BrokerService : IDisposable
             Exchanges = _replicas.Exchanges.Services,
             OffsetsTopic = _services.OffsetsTopic,
             ShareStateTopic = _services.ShareStateTopic,
+            RequireRegistry = () => _replicas.Schemas.Built,
             RequireQueueService = _replicas.Amqp.Require,
             Rules = _replicas.Backup.Rules,
             Places = places,

@@ -10,6 +10,7 @@ using LogCluster.Registry.Log;
 using LogCluster.Registry.State;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
+using LogCluster.StateMachines;
 
 namespace LogCluster.Registry;
 
@@ -102,6 +103,28 @@ public sealed class SchemaRegistry
         _calls?.Add(1, LabelOf(reply.Value.Status));
         return reply.Value;
     }
+
+    /// <summary>
+    /// The records that this registry lacks, and the offset at which they fit. Throws <see cref="InvalidDataException"/> if an id has
+    /// another meaning here or the memory is too small, and <see cref="IOException"/> while the topic cannot be read.
+    /// </summary>
+    public async Task<(List<StateRecord> Records, long Offset)> FindMissingAsync(SavedSchemas saved)
+    {
+        var state = await ReadNewestAsync() ?? throw new IOException($"{RegistryCall.Topic} cannot be read");
+        var records = saved.FindMissing(state);
+        return
+            records is []
+            || state.SizeBytes + records.Sum(record => StateBuilder.MemoryOf(record.Value!.Value.Length)) <= _parsed.StateBytesMax
+            ? (records, state.NextOffset)
+            : throw new InvalidDataException("the schemas do not fit into the memory of the nodes");
+    }
+
+    /// <summary>Creates <c>_schemas</c> if it is missing. The metadata shows the result.</summary>
+    public Task TryCreateTopicAsync() => _writer.TryCreateTopicAsync();
+
+    /// <summary>Commits some of the missing records on the leader, unless the log has grown since. False after a fault.</summary>
+    public async Task<bool> TryRestoreAsync(List<StateRecord> records, long offset) =>
+        await _writer.HasRivalAsync() == false && await _writer.TryCommitAsync(state => state.NextOffset == offset ? records : []);
 
     private static KeyValuePair<string, object?> LabelOf(int status) => new("status", $"{status}");
 

@@ -76,7 +76,8 @@ public static class WarningText
                 $"That includes {Plural.Of(w.Count, "unacknowledged message")}, which a consumer may finish as well.",
             PlanWarning.QueueDeleted w =>
                 $"This deletes the queue {w.Queue} with {(w.MessageCount is { } count ? Plural.Of(count, "message") : "its messages")}"
-                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. Only a backup can undo it.",
+                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. "
+                    + "Only a backup can undo it.",
             PlanWarning.ShareGroupDeleted w => $"The share group {w.Group} forgets which records it has finished. You cannot undo it."
                 + (w.Topics.Count == 0 ? "" : $" The records stay in {Excerpt.OfNames([.. w.Topics])}."),
             PlanWarning.TopicOfQueue(var queue, true) => $"The AMQP queue {QueueText.TitleOf(queue)} goes with its topic {queue.Topic}.",

@@ -30,7 +30,7 @@ public sealed class LayeringTests
         ["Registry"] = ["Messaging", "Schemas"],
         ["S3"] = ["Storage"],
         ["Archive"] = ["Storage", "Protocol", "Protocol.Generator"],
-        ["Backup"] = ["Archive", "QueueService", "Protocol.Generator"],
+        ["Backup"] = ["Archive", "Registry", "QueueService", "Protocol.Generator"],
         ["Broker"] = ["KafkaApi", "Amqp", "Tiering", "Backup", "Registry"],
         ["MultiCall"] = ["Server", "Cli"],
         ["Wording"] = ["Admin"],

@@ -110,7 +110,11 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
     {
         if (chosen.Topics.Count == 0)
             return chosen.Deleted.Max(item => (long?)item.TimeMs);
-        var behind = chosen.Topics.Where(topic => topic.TimeMs >= 0 && topic.TimeMs != chosen.Point.TimeMs).MinBy(topic => topic.TimeMs);
+        var behind = chosen
+            .Topics.Append(chosen.Schemas)
+            .OfType<SavedTopic>()
+            .Where(topic => topic.TimeMs >= 0 && topic.TimeMs != chosen.Point.TimeMs)
+            .MinBy(topic => topic.TimeMs);
         if (behind is not null && chosen.IsWide)
             notes.Add(
                 $"The newer point of {Show(chosen.Point.TimeMs)} lacks a part of {behind.Name}. To use it for the others, add --except."

@@ -24,6 +24,9 @@ internal sealed record RestorePlan(
     /// <summary>The settings for all brokers.</summary>
     public List<(string Key, string? Value)> BrokerSettings { get; } = [];
 
+    /// <summary>Null if the registry needs nothing.</summary>
+    public SchemaRestore? Schemas { get; set; }
+
     public BackupPoint Point => Selection.Point;
 }
 

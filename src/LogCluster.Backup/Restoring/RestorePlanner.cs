@@ -39,6 +39,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var shards = await steps.SendToShardsAsync(InternalTopic.Offsets, image, StepKind.ReadPositions);
         planner.PlanPositions(shards.SelectMany(shard => shard.Positions));
         new ClusterPlanner(node, image, plan).Plan();
+        plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
         return plan;
     }
 

@@ -33,7 +33,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     public async Task RunAsync()
     {
         await PrepareClusterAsync();
+        if (plan.Schemas is { } schemas)
+            await retries.RunAsync(() => schemas.RunAsync(steps));
         await ForEachAsync(Topics, topic => topic.Item, CreateAsync);
+        // A client has registered a schema since the plan. The next plan compares the ids.
+        if (plan.Topics.Exists(topic => topic is { Name: RegistryCall.Topic, Id.IsZero: true }))
+            throw new InvalidDataException($"{RegistryCall.Topic} was not created");
         FailQueuesWithoutTopics();
         await retries.RunAsync(SuspendExpiryAsync);
         await WriteMetadataAsync();

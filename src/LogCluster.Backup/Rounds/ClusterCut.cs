@@ -1,6 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Rules;
 using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Rounds;
@@ -43,8 +44,11 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
             second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
         );
         await MarkAsync(second, StepKind.MarkEnds);
-
+        // A schema is registered before its first record, so its mark must come after those of the records.
+        await MarkAsync(second, StepKind.MarkEnds, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
+        if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
+            throw new IOException($"{RegistryCall.Topic} has just been created");
         if (!node.Rules.ReadsProgressFirst)
             await ReadProgressAsync(first);
         if (Array.Find(Coordinators, kind => HasOtherLeaders(first.FindTopic(kind.Name) ?? second.FindTopic(kind.Name), last)) is { } moved)
@@ -124,11 +128,11 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         }
     }
 
-    private Task MarkAsync(MetadataImage image, StepKind kind)
+    private Task MarkAsync(MetadataImage image, StepKind kind, string? only = null)
     {
         var byLeader =
             from topic in _point.Topics
-            where topic.Problem.Length == 0
+            where topic.Problem.Length == 0 && (only is null || topic.Name == only)
             from led in topic.Partitions.GroupBy(saved => image.Topics[topic.Name].Partitions[saved.Index].Leader)
             group (Topic: topic, Excerpt: ExcerptOf(topic, led)) by led.Key;
         return byLeader.ForEachAsync(int.MaxValue, async led =>

@@ -11,6 +11,7 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService;
+using LogCluster.Registry;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Backup.Runtime;
@@ -36,6 +37,9 @@ public sealed class BackupContext
 
     /// <summary>Builds the queue service if this node has none yet.</summary>
     public required Func<QueueNode> RequireQueueService { get; init; }
+
+    /// <summary>Builds the registry if this node has none yet. It can read the topic of another registry too.</summary>
+    public required Func<SchemaRegistry> RequireRegistry { get; init; }
 
     /// <summary>Cancelled when the node stops.</summary>
     public required CancellationToken Stopping { get; init; }

@@ -2,6 +2,7 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Metadata.Controllers;
+using LogCluster.StateMachines;
 using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Steps;
@@ -97,6 +98,15 @@ internal sealed class CoordinatorSteps(BackupContext node)
         var partitions = shares.ToDictionary(share => new TopicIdPartition(share.TopicId, share.Partition), _ => ShareState.NoOffset);
         if (await node.Queues.Groups.AlterOffsetsAsync(shares[0].Group, partitions) is { } fault && fault.Code.IsRetriable())
             BackupContext.Check(fault.Code);
+    }
+
+    public async Task WriteSchemasAsync(BackupStep step)
+    {
+        if (
+            !await node.RequireRegistry()
+                .TryRestoreAsync(step.Schemas.ConvertAll(one => new StateRecord(one.Key, one.Value)), step.SchemasOffset)
+        )
+            throw new IOException("the schemas cannot be written, or another registry still runs");
     }
 
     public async Task SkipProducerIdsAsync(long firstIdMin)

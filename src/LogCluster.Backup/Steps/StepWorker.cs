@@ -41,6 +41,7 @@ internal sealed class StepWorker(BackupContext node)
             StepKind.WriteShare => _coordinators.WriteShareAsync(excerpt.Shares[0]),
             StepKind.CreateShareGroup => _coordinators.CreateShareGroupAsync(excerpt.Shares),
             StepKind.SkipProducerIds => _coordinators.SkipProducerIdsAsync(excerpt.NextProducerId),
+            StepKind.WriteSchemas => _coordinators.WriteSchemasAsync(step),
             _ => throw new IOException($"broker {node.Self} runs an older version"),
         };
 }
@@ -61,4 +62,5 @@ internal enum StepKind : sbyte
     WriteShare,
     CreateShareGroup,
     SkipProducerIds,
+    WriteSchemas,
 }

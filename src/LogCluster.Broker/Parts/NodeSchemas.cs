@@ -26,7 +26,7 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
 
     public bool OwnsTopic { get; } = node.Config.SchemaRegistryListener is { Length: > 0 };
 
-    private SchemaRegistry Built => _built ?? Build();
+    public SchemaRegistry Built => _built ?? Build();
 
     /// <summary>The services of the node exist now.</summary>
     /// <param name="createContext">Gets the routers for reads and for calls.</param>

@@ -10,7 +10,7 @@ public sealed partial class CommandTreeTests
     /// <summary>The last words of the commands that only read.</summary>
     private const string Readers =
         "list describe analyze moves consume search trace diagnose lag peek history export show diff pending "
-        + "consumers connections find-hanging health console logdirs check dump verify bundle completion";
+        + "consumers connections find-hanging health console logdirs check dump status verify bundle completion";
 
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
 
@@ -42,6 +42,9 @@ public sealed partial class CommandTreeTests
         ("schemas register", "old-value order.avsc"),
         ("schemas level", "--set FULL"),
         ("cluster forget", "2"),
+        ("backup start", "/mnt/backups"),
+        ("backup now", ""),
+        ("backup stop", ""),
         ("quorum add", "2 3Db5QLSqSZieL3rJBUUegA CONTROLLER://127.0.0.1:1"),
         ("config alter", "topic/old --set segment.ms=1d"),
         ("users create", "new --generate"),

@@ -27,6 +27,16 @@ public sealed class ChecklistTests
     [Fact]
     public void Topics_disks_and_the_quorum_are_judged()
     {
+        Assert.Equal("Backup", FailedBy(ClusterWith(Good) with { Backup = new() }));
+        Assert.Equal(
+            "Backup",
+            FailedBy(
+                ClusterWith(Good) with
+                {
+                    Backup = new() { Address = "s3://backups", IsLate = true },
+                }
+            )
+        );
         var good = ClusterWith(Good);
         Assert.Equal("Health Controllers", FailedBy(good with { UnhealthyAreas = ["disks"], VoterCount = 2 }));
         Assert.Equal("MinIsr", FailedBy(good with { Topics = [new("strict", 3, 3, false)] }));
@@ -54,7 +64,7 @@ public sealed class ChecklistTests
 
         await logctl.LinesAsync("topics create TOPIC --replicas 1 --config min.insync.replicas=1");
         var failed = await Wait.ForAsync(
-            () => logctl.RunAsync($"{Check},health,racks,auto-create -o jsonl"),
+            () => logctl.RunAsync($"{Check},health,racks,backup,auto-create -o jsonl"),
             result => result.ExitCode == 1
         );
         var remedies = failed.Objects.Select(row => row.GetProperty("remedy").GetString()).OfType<string>().ToList();
@@ -88,7 +98,10 @@ public sealed class ChecklistTests
             [Broker(1, Good), Broker(2, $"{settings} {Good}"), Broker(3, Good)],
             [new("orders", 3, 2, false)],
             [new(new(1), "/tmpl/data", ErrorCode.None, 100, 20, [])]
-        );
+        )
+        {
+            Backup = new() { Address = "s3://backups" },
+        };
 
     private static BrokerFacts Broker(int id, string settings) =>
         new(

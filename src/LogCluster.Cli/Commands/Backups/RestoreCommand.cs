@@ -59,18 +59,18 @@ internal static class RestoreCommand
             "N",
             "Replicas of each partition. Default: as before, as far as the cluster's size and default allow."
         );
-        var except = Parameter.Repeatable("--except", "TOPIC", "Leaves this topic out; repeatable.");
+        var except = Parameter.Repeatable("--except", "TOPIC", "Leaves this topic out, or with _schemas the schemas; repeatable.");
         var withUsers = new Option<bool>("--with-users") { Description = "Also adds the users, ACLs and quotas that the cluster lacks." };
         var withoutUsers = new Option<bool>("--without-users") { Description = "Leaves them out, also in an empty cluster." };
         Option[] own = scope switch
         {
             RestoreScope.Topic => [newName],
             RestoreScope.Queue => [newName, host],
-            _ => [except, withUsers, withoutUsers, options.KeyFile],
+            _ => [withUsers, withoutUsers, options.KeyFile],
         };
         if (scope != RestoreScope.All)
             command.Add(name);
-        foreach (var option in own.Concat([options.At, from, options.Backup, replicas, options.Throttle, execute]))
+        foreach (var option in own.Concat([except, options.At, from, options.Backup, replicas, options.Throttle, execute]))
             command.Add(option);
         return command.WithChange(common, async context =>
         {

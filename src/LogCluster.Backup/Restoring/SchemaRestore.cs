@@ -1,0 +1,74 @@
+using LogCluster.Archive;
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Protocol;
+using LogCluster.Registry;
+using LogCluster.Rules;
+using LogCluster.StateMachines;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>
+/// Gives the registry the schemas of the restored records, where <c>_schemas</c> does not come back as a whole. It takes the subjects of
+/// the restored topics, and those of no topic, which any record may use.
+/// </summary>
+internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
+{
+    private const int BatchBytesMax = 500_000;
+
+    private static readonly string Remedy = $"restore into an empty cluster, or without schemas: --except {RegistryCall.Topic}";
+
+    /// <summary>Null if nothing is missing. Throws <see cref="InvalidDataException"/> if the ids could not keep their meaning.</summary>
+    public static async Task<SchemaRestore?> PlanAsync(BackupContext node, RestorePlan plan)
+    {
+        if (plan.Selection.Schemas is not { } topic || plan.Topics is [] || plan.Topics.Exists(one => one.Saved == topic))
+            return null;
+        var others = plan
+            .Point.Topics.Except(plan.Topics.Select(one => one.Saved))
+            .Select(one => one.Name)
+            .ToHashSet(StringComparer.Ordinal);
+        var schemas = new SavedSchemas(name => !others.Contains(name) && (!plan.Selection.IsWide || plan.Selection.Covers(name)));
+        try
+        {
+            foreach (var extent in (await new ExtentIndex(plan.Archive, topic).ReadWholeAsync())[0])
+            {
+                var batches = new byte[extent.LengthBytes];
+                await plan.Archive.ReadAsync(topic.Id, extent, batches);
+                schemas.Add(batches);
+            }
+
+            if ((await node.RequireRegistry().FindMissingAsync(schemas)).Records is [])
+                return null;
+        }
+        catch (InvalidDataException e)
+        {
+            throw new InvalidDataException($"{e.Message}; {Remedy}", e);
+        }
+
+        if (node.Config.SchemaRegistryListener is not { Length: > 0 })
+            throw new InvalidDataException($"schemas are missing, and {RegistryCall.ListenerKey} is not set; {Remedy}");
+        plan.Report.Notes.Add("The registry gets the schemas that it lacks for these records, with the same ids.");
+        return new(node, schemas);
+    }
+
+    /// <summary>It compares again after each batch, so it may be repeated, and notices a registration in between.</summary>
+    public async Task RunAsync(StepSender steps)
+    {
+        var registry = node.RequireRegistry();
+        await registry.TryCreateTopicAsync();
+        while (await registry.FindMissingAsync(saved) is ([_, ..] missing, var offset))
+        {
+            var topic = node.Image.FindTopic(RegistryCall.Topic) ?? throw new IOException($"{RegistryCall.Topic} cannot be created");
+            var step = new BackupStep { SchemasOffset = offset };
+            foreach (var record in FirstBatchOf(missing))
+                step.Schemas.Add(new() { Key = record.Key!.Value, Value = record.Value!.Value });
+            await steps.SendAsync(StepSender.LeaderOf(topic, 0), StepKind.WriteSchemas, new(), step);
+        }
+    }
+
+    private static IEnumerable<StateRecord> FirstBatchOf(List<StateRecord> records)
+    {
+        var sizeBytes = 0L;
+        return records.TakeWhile((record, index) => (sizeBytes += record.SizeBytesMax) <= BatchBytesMax || index == 0);
+    }
+}
