@@ -1,7 +1,5 @@
-using LogCluster.Archive;
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
-using LogCluster.Protocol;
 using LogCluster.Registry;
 using LogCluster.Rules;
 using LogCluster.StateMachines;
