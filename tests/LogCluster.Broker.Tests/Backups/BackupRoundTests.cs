@@ -1,7 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
-using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
