@@ -96,7 +96,7 @@ internal sealed class KafkaApis(
             .. ControllerApis.ForClients(controller),
             new CreateTopicsHandler(topics),
             new DeleteTopicsHandler(topics, _metadata),
-            new CreatePartitionsHandler(controller),
+            new CreatePartitionsHandler(controller, config),
             new ElectLeadersHandler(controller),
             new DescribeConfigsHandler(_metadata, services.Authorizer, replicas.Live, runtime.Logging, settings.Self),
             new AlterConfigsHandler(controller, config, replicas.Amqp, settings.Self, isController),

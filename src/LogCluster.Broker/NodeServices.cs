@@ -81,6 +81,7 @@ internal sealed class NodeServices
                     metadata,
                     replicas.Partitions,
                     authorizer,
+                    Quotas,
                     Topics,
                     Controller,
                     replicas.Groups.Coordinator,

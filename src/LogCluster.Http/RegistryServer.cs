@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json.Serialization;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Rules;
@@ -30,25 +31,36 @@ public sealed class RegistryServer(
 
     private readonly HttpServer _server = new(
         endpoint,
-        new(ConnectionsMax: 256, RegistryCall.TargetLengthMax, RegistryCall.BodyBytesMax) { ReadAheadBytesMax = 2 * SmallBodyBytes },
+        new(ConnectionsMax: 1_024, RegistryCall.TargetLengthMax, RegistryCall.BodyBytesMax) { ReadAheadBytesMax = 2 * SmallBodyBytes },
         NoShapes.Default
     );
     private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodies = new();
+
+    /// <summary>For the replies that callers have not read yet.</summary>
+    private readonly MemoryBudget _replies = new("replies of the registry", 24 << 20);
 
     /// <inheritdoc cref="HttpServer.StartAsync"/>
     public Task<int> StartAsync()
     {
         _server.App.Run(async context =>
         {
-            var reply = Unauthorized;
-            await HttpCaller.UseBasicLoginAsync(context, async _ => reply = RefusalOf(context) ?? await ServeAsync(context));
+            var (user, reply) = (Principal.Anonymous, Unauthorized);
+            await HttpCaller.UseBasicLoginAsync(context, async _ =>
+                (user, reply) = (HttpCaller.Of(context).Principal, RefusalOf(context) ?? await ServeAsync(context))
+            );
             if (reply.Status == StatusCodes.Status401Unauthorized)
                 HttpCaller.Challenge(context.Response);
-            var response = context.Response;
-            (response.StatusCode, response.ContentLength) = (reply.Status, reply.Body.Length);
-            response.ContentType = context.Request.Headers.Accept is ["application/json"] ? "application/json" : RegistryCall.MediaType;
-            response.Headers.XContentTypeOptions = "nosniff";
-            await response.Body.WriteAsync(reply.Body, context.RequestAborted);
+            var (share, sizeBytes) = (_replies.ShareOf(user), reply.Body.Length);
+            var fits = share.TryAcquire(sizeBytes);
+            try
+            {
+                await SendAsync(context, fits || sizeBytes < SmallBodyBytes ? reply : RegistryReply.Busy);
+            }
+            finally
+            {
+                if (fits)
+                    share.Release(sizeBytes);
+            }
         });
         return _server.StartAsync();
     }
@@ -57,6 +69,15 @@ public sealed class RegistryServer(
 
     private static RegistryReply Unauthorized { get; } =
         RegistryReply.Failure(RegistryError.Unauthorized, "Unauthorized. Log in as a user of the cluster.");
+
+    private static async Task SendAsync(HttpContext context, RegistryReply reply)
+    {
+        var response = context.Response;
+        (response.StatusCode, response.ContentLength) = (reply.Status, reply.Body.Length);
+        response.ContentType = context.Request.Headers.Accept is ["application/json"] ? "application/json" : RegistryCall.MediaType;
+        response.Headers.XContentTypeOptions = "nosniff";
+        await response.Body.WriteAsync(reply.Body, context.RequestAborted);
+    }
 
     private RegistryReply? RefusalOf(HttpContext context) =>
         CrossSite.IsFromPage(context.Request) ? RegistryReply.Failure(RegistryError.Forbidden, "Pages in a browser may not call this API.")

@@ -14,10 +14,15 @@ namespace LogCluster.Registry;
 /// <param name="state">Null while the node has read no schemas.</param>
 internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistryState? state, ParsedSchemas parsed) : ISchemaCheck
 {
+    /// <summary>A large batch may take up to twice the work of a small one.</summary>
+    private const long StepsPerByte = 50;
+
     private static readonly byte[] KeyHeader = Encoding.UTF8.GetBytes(SchemaTag.KeyHeader);
     private static readonly byte[] ValueHeader = Encoding.UTF8.GetBytes(SchemaTag.ValueHeader);
 
-    private readonly Effort _effort = new();
+    private Effort _effort = null!;
+    private (StoredSchema? Stored, Schema? Schema) _parsedOfKeys;
+    private (StoredSchema? Stored, Schema? Schema) _parsedOfValues;
     private Dictionary<(SchemaTag, bool), StoredSchema>? _found;
     private (SchemaTag Tag, StoredSchema? Schema) _lastOfKeys;
     private (SchemaTag Tag, StoredSchema? Schema) _lastOfValues;
@@ -26,6 +31,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
 
     public RecordError? Check(in RecordBatchView batch, (bool Keys, bool Values) startsAlike)
     {
+        _effort = new(Effort.RequestSteps + Math.Min(Effort.RequestSteps, StepsPerByte * batch.SizeBytes));
         var isFirstEnough = IsFirstEnough(demand.Key, startsAlike.Keys) && IsFirstEnough(demand.Value, startsAlike.Values);
         using var records = new RecordReader(batch);
         for (var index = 0; records.MoveNext(); index++)
@@ -66,15 +72,19 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
         if (last.Schema is null)
             return $"has the schema {tag}, which is not registered for {SubjectNames.Of(topic, isKey)}.";
         return (isKey ? demand.Key : demand.Value) == SchemaValidation.Full
-            ? FaultOfContent(last.Schema, tag.PayloadOf(bytes.Span, header))
+            ? FaultOfContent(last.Schema, tag.PayloadOf(bytes.Span, header), isKey)
             : null;
     }
 
-    private string? FaultOfContent(StoredSchema schema, byte[] payload)
+    private string? FaultOfContent(StoredSchema schema, byte[] payload, bool isKey)
     {
         try
         {
-            parsed.Of(schema, state!, _effort).Validate(payload, _effort);
+            // The shared cache does not keep a very large schema.
+            ref var last = ref isKey ? ref _parsedOfKeys : ref _parsedOfValues;
+            if (last.Stored != schema)
+                last = (schema, parsed.Of(schema, state!, _effort));
+            last.Schema!.Validate(payload, _effort);
             return null;
         }
         catch (TooCostlyException e)

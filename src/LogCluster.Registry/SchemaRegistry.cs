@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Records;
@@ -36,6 +37,7 @@ public sealed class SchemaRegistry
         $"The leader of {RegistryCall.Topic} has not confirmed the change. It may still take effect."
     );
 
+    private readonly MemoryBudget _bodies = new("calls of the registry", 8L * RegistryCall.BodyBytesMax);
     private readonly RegistryContext _node;
     private readonly SchemaCopy _copy;
     private readonly SchemaWriter _writer;
@@ -71,6 +73,15 @@ public sealed class SchemaRegistry
         );
     }
 
+    /// <inheritdoc cref="ISchemaGuard.RunInTurnAsync"/>
+    public async Task<T> RunInTurnAsync<T>(Principal user, Func<T> work)
+    {
+        using var ofUser = await _users.GetOrAdd(user, _ => new()).AcquireAsync();
+        using var turn = await _lanes[KeyPartitioner.PartitionOf(user.Name, _lanes.Length)].AcquireAsync();
+        await Task.Yield();
+        return work();
+    }
+
     public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _copy.UseRecent(), _parsed);
 
     /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
@@ -84,8 +95,22 @@ public sealed class SchemaRegistry
     {
         if (call.Body.Length > RegistryCall.BodyBytesMax || call.Target.Length > RegistryCall.TargetLengthMax)
             return RegistryReply.TooLarge;
-        if (isForwarded)
-            return await CommitAsync(caller, call, decided: null);
+        var share = _bodies.ShareOf(caller.Principal);
+        if (!share.TryAcquire(call.Body.Length))
+            return RegistryReply.Busy;
+        try
+        {
+            return isForwarded ? await CommitAsync(caller, call, decided: null) : await ServePatientlyAsync(caller, call);
+        }
+        finally
+        {
+            share.Release(call.Body.Length);
+        }
+    }
+
+    private async Task<RegistryReply> ServePatientlyAsync(Caller caller, RegistryCall call)
+    {
+        await PayAsync(caller, call.Body.Length);
         var (startedAt, reply) = (_node.Runtime.Time.GetTimestamp(), default(RegistryReply?));
         await _node.Calls.RetryAsync(FirstPause, PauseMax, async () =>
         {
@@ -128,6 +153,17 @@ public sealed class SchemaRegistry
 
     private static KeyValuePair<string, object?> LabelOf(int status) => new("status", $"{status}");
 
+    /// <summary>A body counts like produced bytes. The wait ends before a client would give up and repeat its call.</summary>
+    private ValueTask PayAsync(Caller caller, int bodyBytes)
+    {
+        var startedAt = _node.Runtime.Time.GetTimestamp();
+        return bodyBytes == 0
+            ? default
+            : _node.Quotas.PayAsync(new(caller, ClientId: null, AuditName), QuotaKeys.Produce, bodyBytes, () =>
+                _node.Runtime.Time.GetElapsedTime(startedAt) > Patience
+            );
+    }
+
     private static bool IsUnconfirmed(RegistryReply reply) => reply.Body.Span.SequenceEqual(Unconfirmed.Body.Span);
 
     private async Task<RegistryState?> ReadNewestAsync() =>
@@ -136,14 +172,10 @@ public sealed class SchemaRegistry
     private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
         new(call, new(_node.Authorizer, caller, AuditName), state, _parsed);
 
-    private async Task<RegistryReply> DecideAsync(Caller caller, CallContext context)
-    {
-        if (RegistryApi.IsLasting(context) && context.Query("format") is null)
-            return RegistryApi.Decide(context);
-        using var ofUser = await _users.GetOrAdd(caller.Principal, _ => new()).AcquireAsync();
-        using var turn = await _lanes[KeyPartitioner.PartitionOf(caller.Principal.Name, _lanes.Length)].AcquireAsync();
-        return RegistryApi.Decide(context);
-    }
+    private async Task<RegistryReply> DecideAsync(Caller caller, CallContext context) =>
+        RegistryApi.IsCheap(context)
+            ? RegistryApi.Decide(context)
+            : await RunInTurnAsync(caller.Principal, () => RegistryApi.Decide(context));
 
     /// <summary>Null if the node cannot learn the newest state.</summary>
     private async Task<RegistryReply?> TryServeAsync(Caller caller, RegistryCall call)

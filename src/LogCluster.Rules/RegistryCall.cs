@@ -31,6 +31,8 @@ public readonly record struct RegistryReply(int Status, ReadOnlyMemory<byte> Bod
     public static RegistryReply TooLarge =>
         Failure(RegistryError.BodyTooLarge, $"A call may have at most {RegistryCall.BodyBytesMax} bytes.");
 
+    public static RegistryReply Busy => Failure(RegistryError.TooManyCalls, "Too many large calls are under way. Try again.");
+
     public static RegistryReply Of(JsonNode json) => new(200, RegistryCall.BytesOf(json));
 
     /// <summary>The body that Confluent's clients expect of every failure. The status is the first three digits of the code.</summary>
@@ -50,6 +52,7 @@ public enum RegistryError
     Incompatible = 409,
     BodyTooLarge = 413,
     Misdirected = 421,
+    TooManyCalls = 429,
     Internal = 500,
     Forbidden = 40301,
     SubjectNotFound = 40401,

@@ -42,7 +42,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
                     : []
             )
             {
-                Metadata = json.Find("metadata") is { } metadata && HasContent(metadata) ? metadata.Identity() : null,
+                Metadata = json.Find("metadata") is { } metadata && HasContent(metadata) ? IdentityOf(metadata) : null,
             }
         );
 
@@ -122,6 +122,14 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
             imports.Add((reference.Name, target.Text));
         }
     }
+
+    /// <summary>Clients add empty members to the metadata that they have read.</summary>
+    private static string IdentityOf(JsonElement metadata) =>
+        metadata.ValueKind == JsonValueKind.Object
+            ? JsonForms
+                .ParseSchema($"{{{string.Join(',', metadata.EnumerateObject().Where(member => HasContent(member.Value)))}}}")
+                .Identity()
+            : metadata.Identity();
 
     private static SchemaReference ReferenceOf(JsonElement json) =>
         (json.Find("name")?.AsText(), json.Find("subject")?.AsText(), json.Find("version")?.AsInt()) is ({ } name, { } subject, { } version)

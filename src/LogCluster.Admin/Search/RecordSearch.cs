@@ -6,6 +6,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Registry;
 using LogCluster.Admin.Topics;
+using LogCluster.Schemas;
 
 namespace LogCluster.Admin.Search;
 
@@ -25,6 +26,12 @@ public sealed class RecordSearch
     public long LeftCount => _fetcher.Positions.Sum(position => Math.Max(0, _fetcher.Ends[position.Key] - position.Value));
 
     public long ReadCount { get; private set; }
+
+    /// <summary>The values that seem to name a schema, but that a search for text or fields could not look into.</summary>
+    public long UndecodedCount { get; private set; }
+
+    /// <summary>The reason for the last of them; null without a registry.</summary>
+    public string? DecodingFault { get; private set; }
 
     /// <summary>Where the default partitioners of Java (murmur2) and of librdkafka (CRC-32) put a key.</summary>
     public static List<TopicPartition> PartitionsOf(TopicInfo topic, byte[] key) =>
@@ -47,10 +54,17 @@ public sealed class RecordSearch
         {
             ReadCount++;
             onRead();
-            if (_filter.Matches(await _schemas.DecodeAsync(record)))
+            var decoded = await _schemas.DecodeAsync(record);
+            if (_filter.Matches(decoded))
                 yield return record;
+            else if ((_filter.Text is not null || _filter.Fields.Count > 0) && IsUndecoded(decoded))
+                (UndecodedCount, DecodingFault) = (UndecodedCount + 1, decoded.ValueContent?.Fault);
         }
     }
+
+    private static bool IsUndecoded(ConsumedRecord record) =>
+        record is { Value: not null, ValueContent: null or { Json: null } }
+        && SchemaTag.Find(record.Value, record.Header(SchemaTag.ValueHeader)) is { Id: > 0 } or { Guid: not null };
 }
 
 /// <summary>Conditions that a record must all meet. Null and empty ones match every record. Immutable.</summary>

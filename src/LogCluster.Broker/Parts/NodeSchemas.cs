@@ -39,6 +39,8 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
 
     public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => Built.CheckFor(topic, demand);
 
+    public Task<T> RunInTurnAsync<T>(Principal user, Func<T> work) => Built.RunInTurnAsync(user, work);
+
     public Task<bool> TryRefreshAsync() => Built.TryRefreshAsync();
 
     /// <summary>The reply has status 0 while the registry is off.</summary>

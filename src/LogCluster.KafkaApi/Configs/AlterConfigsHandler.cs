@@ -256,6 +256,10 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
             _ => "client-metrics",
         };
 
+    /// <summary>AlterConfigs removes the keys that it does not name.</summary>
+    private bool MayEndCompaction(in RequestedChange change) =>
+        (this is AlterConfigsHandler || change.Keys.Contains("cleanup.policy")) && !change.Written.Contains(("cleanup.policy", "compact"));
+
     private Fault? FaultOf(in RequestedChange change)
     {
         var (type, name) = (change.Resource.Type, change.Resource.Name);
@@ -292,6 +296,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
                 self,
                 "Unexpected broker id, expected {0}, but received {1}"
             ),
+            ConfigResource.TopicType when SchemaTopic.FaultOfChange(name, config) is { } kept && MayEndCompaction(change) => kept,
             ConfigResource.TopicType when TopicConfigs.TurnsTieringOn(change.Written) && queues.OwnsTopic(name) => FaultOfTiering(name),
             ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType => null,
             _ => UnknownType(type),

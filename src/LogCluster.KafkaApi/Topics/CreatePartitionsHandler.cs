@@ -1,13 +1,15 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
-public sealed class CreatePartitionsHandler(ControllerClient controller) : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
+public sealed class CreatePartitionsHandler(ControllerClient controller, NodeConfig config)
+    : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
 {
     protected override Admission Authorize(CreatePartitionsRequest request, RequestContext context) =>
         Split(
@@ -23,6 +25,29 @@ public sealed class CreatePartitionsHandler(ControllerClient controller) : ApiHa
 
     protected override async ValueTask<CreatePartitionsResponse?> HandleAsync(CreatePartitionsRequest request, RequestContext context)
     {
+        List<CreatePartitionsResponse.CreatePartitionsTopicResult> refused =
+        [
+            .. from topic in request.Topics
+            let fault = SchemaTopic.FaultOfChange(topic.Name, config)
+            where fault is not null
+            select Refuse(topic.Name, fault),
+        ];
+        request.Topics.RemoveAll(topic => SchemaTopic.FaultOfChange(topic.Name, config) is not null);
+        var response = await SendAsync(request, context);
+        response.Results.AddRange(refused);
+        return response;
+    }
+
+    private static CreatePartitionsResponse.CreatePartitionsTopicResult Refuse(string topic, Fault fault) =>
+        new()
+        {
+            Name = topic,
+            ErrorCode = fault.Code,
+            ErrorMessage = fault.Message,
+        };
+
+    private async Task<CreatePartitionsResponse> SendAsync(CreatePartitionsRequest request, RequestContext context)
+    {
         try
         {
             return await controller.CreatePartitionsAsync(request, context.Call);
@@ -30,15 +55,7 @@ public sealed class CreatePartitionsHandler(ControllerClient controller) : ApiHa
         catch (Exception e) when (e.IsControllerFault())
         {
             var fault = ControllerFaults.Of(e);
-            return new()
-            {
-                Results = request.Topics.ConvertAll(topic => new CreatePartitionsResponse.CreatePartitionsTopicResult
-                {
-                    Name = topic.Name,
-                    ErrorCode = fault.Code,
-                    ErrorMessage = fault.Message,
-                }),
-            };
+            return new() { Results = request.Topics.ConvertAll(topic => Refuse(topic.Name, fault)) };
         }
     }
 }

@@ -3,7 +3,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 
 namespace LogCluster.Node.Controllers;
 
@@ -123,13 +122,7 @@ public sealed class TopicService(
             : denial;
     }
 
-    private Fault? KeepSchemas(string? topic) =>
-        topic == RegistryCall.Topic && config.SchemaRegistryListener is { Length: > 0 }
-            ? new(
-                ErrorCode.InvalidRequest,
-                $"Without {topic} the registry would give its ids out again. Remove {RegistryCall.ListenerKey} first."
-            )
-            : null;
+    private Fault? KeepSchemas(string? topic) => SchemaTopic.FaultOfChange(topic, config);
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
     {

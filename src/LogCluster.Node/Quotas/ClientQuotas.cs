@@ -95,7 +95,7 @@ public sealed class ClientQuotas : IConnectionRates
     /// each call also waits behind the earlier ones: a thousand outboxes get no more than one. A changed quota counts at once.
     /// </summary>
     /// <param name="isAbandoned">Ends the wait. It is asked once in each sample.</param>
-    internal async ValueTask PayAsync(Sender sender, string key, long bytes, Func<bool> isAbandoned)
+    public async ValueTask PayAsync(Sender sender, string key, long bytes, Func<bool> isAbandoned)
     {
         while (QuotaOf(sender, key) is { } quota)
         {

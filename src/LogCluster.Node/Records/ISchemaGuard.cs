@@ -1,3 +1,4 @@
+using LogCluster.Core.Security;
 using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
@@ -12,6 +13,11 @@ public interface ISchemaGuard
 
     /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
     Task<bool> TryRefreshAsync();
+
+    /// <summary>
+    /// Runs costly work, of which a node does only a little at once. A user has one piece at a time, and users take turns.
+    /// </summary>
+    Task<T> RunInTurnAsync<T>(Principal user, Func<T> work);
 }
 
 /// <summary>Checks one batch against the schemas that the node knows. Used once.</summary>

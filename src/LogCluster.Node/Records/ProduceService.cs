@@ -39,7 +39,7 @@ public sealed class ProduceService(
 
     /// <summary>
     /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
-    /// be verified or a schema looked up. To keep the order of its records, a connection must start no other call until then.
+    /// be verified or a schema applied. To keep the order of its records, a connection must start no other call until then.
     /// </summary>
     public ValueTask AppendAsync(in Client client, ProduceCall call)
     {
@@ -143,18 +143,42 @@ public sealed class ProduceService(
             if (batch.HasResult)
                 continue;
             var partition = node.Partitions.Find(batch.Topic, batch.Partition);
-            if (Append(call, batch, partition, transaction) is not { } result)
+            if (partition?.Settings.Schemas is { Key: SchemaValidation.Full } or { Value: SchemaValidation.Full })
+                return AppendInTurnsAsync(call, transaction);
+            if (!TryAppend(call, batch, partition, transaction))
                 return RefreshAndAppendAsync(call, transaction);
-            batch.Result = result;
-            node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
-            if (result.Error != ErrorCode.None)
-                continue;
-            node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length);
-            if (!partition!.Producing.MayAcknowledge(result, call.Acks))
-                (call.Pending ??= []).Add((partition, batch));
         }
 
         return default;
+    }
+
+    /// <summary>The content of one batch may take a second to check.</summary>
+    private async ValueTask AppendInTurnsAsync(ProduceCall call, ProducedTransaction? transaction)
+    {
+        foreach (var batch in call.Batches.Where(batch => !batch.HasResult))
+        {
+            while (
+                !await schemas.RunInTurnAsync(call.User ?? Principal.Anonymous, () =>
+                    TryAppend(call, batch, node.Partitions.Find(batch.Topic, batch.Partition), transaction)
+                )
+            )
+                call.HasFreshSchemas = await schemas.TryRefreshAsync();
+        }
+    }
+
+    /// <summary>Gives the batch its result; false if the node must first read the newest schemas.</summary>
+    private bool TryAppend(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
+    {
+        if (Append(call, batch, partition, transaction) is not { } result)
+            return false;
+        batch.Result = result;
+        node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
+        if (result.Error != ErrorCode.None)
+            return true;
+        node.Traffic.OnAppended(result.LastOffset - result.BaseOffset + 1, batch.Records.Length);
+        if (!partition!.Producing.MayAcknowledge(result, call.Acks))
+            (call.Pending ??= []).Add((partition, batch));
+        return true;
     }
 
     /// <summary>Null if the node must first read the newest schemas.</summary>

@@ -80,7 +80,7 @@ internal sealed class CallContext
             int.TryParse(Query(name), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
     }
 
-    public bool Sees(string subject) => _access.Allows(AclOperation.Describe, Resource.Topic(SubjectNames.TopicOf(subject)));
+    public bool Sees(string subject) => May(AclOperation.Describe, subject);
 
     /// <summary>Returns the name of a subject, if the caller has this right on its topic.</summary>
     public string Subject(string given, AclOperation operation)
@@ -139,6 +139,11 @@ internal sealed class CallContext
                 RegistryError.NotPermitted,
                 "The memory for schemas is used up. Delete some permanently, or give the nodes more memory."
             );
+        if (HasUsedItsShare())
+            throw new RefusedCallException(
+                RegistryError.NotPermitted,
+                "This user's subjects take more memory than is left for others. Delete some permanently."
+            );
         Write(change, [record]);
     }
 
@@ -147,6 +152,24 @@ internal sealed class CallContext
         Change = change;
         Records.AddRange(records);
     }
+
+    /// <summary>So a tenant can take half of the memory, the next one half of the rest, and only an administrator all.</summary>
+    private bool HasUsedItsShare()
+    {
+        var freeBytes = Parsed.StateBytesMax - State.SizeBytes;
+        if (State.SizeBytes <= freeBytes || _access.Allows(AclOperation.AlterConfigs, Resource.Cluster))
+            return false;
+        var ofVersions = State
+            .Subjects.Where(one => May(AclOperation.Write, one.Key))
+            .SelectMany(one => one.Value.Values)
+            .Select(one => one.ValueBytes);
+        var ofSettings = State
+            .Settings.Where(one => May(AclOperation.AlterConfigs, one.Key.Subject))
+            .Select(one => one.Value.Value.SizeBytes());
+        return ofVersions.Concat(ofSettings).Sum(StateBuilder.MemoryOf) > freeBytes;
+    }
+
+    private bool May(AclOperation operation, string subject) => _access.Allows(operation, Resource.Topic(SubjectNames.TopicOf(subject)));
 
     private JsonElement ReadBody()
     {

@@ -97,7 +97,7 @@ internal sealed class Registration
                     ? target.Schema.Source
                     : null,
             _call.Effort,
-            isNew
+            isNew && State.ValidatesNew(_subject)
         );
 
     private SubjectVersion? Find(List<SubjectVersion> versions) =>

@@ -14,6 +14,10 @@ internal static class RegistryApi
     /// <summary>Whether a success stays true, so that an older state may give it.</summary>
     public static bool IsLasting(CallContext call) => call is { Method: "GET", Path: ["schemas", "ids" or "guids", _] };
 
+    /// <summary>It reads one stored schema, and parses none.</summary>
+    public static bool IsCheap(CallContext call) =>
+        (IsLasting(call) || call is { Method: "GET", Path: ["subjects", _, "versions", _] }) && call.Query("format") is null;
+
     public static RegistryReply Decide(CallContext call)
     {
         try

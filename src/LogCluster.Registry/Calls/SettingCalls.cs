@@ -67,6 +67,8 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
         var json = new JsonObject { ["compatibilityLevel"] = call.State.LevelOf(_subject) };
         if (call.State.Normalizes(_subject))
             json["normalize"] = true;
+        if (!call.State.ValidatesNew(_subject))
+            json["validateNewSchemas"] = false;
         if (call.State.SettingOf(type, _subject, "alias") is { } alias)
             json["alias"] = alias;
         return json;
@@ -107,7 +109,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
         {
             if (name is "compatibility" or "compatibilityLevel")
                 change["compatibility"] = OneOf(Levels, value, RegistryError.InvalidLevel, "compatibility level");
-            else if (name == "normalize")
+            else if (name is "normalize" or "validateNewSchemas")
                 change[name] = value.ValueKind == JsonValueKind.True;
             else if (name == "alias")
                 change[name] = value.AsText() is { Length: > 0 } target ? call.Subject(target, AclOperation.Describe) : null;

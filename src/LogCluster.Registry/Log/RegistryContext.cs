@@ -6,6 +6,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
+using LogCluster.Node.Quotas;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Rules;
@@ -22,6 +23,7 @@ public sealed record RegistryContext(
     MetadataCache Metadata,
     PartitionTable Partitions,
     Authorizer Authorizer,
+    ClientQuotas Quotas,
     TopicService Topics,
     ControllerClient Controller,
     GroupCoordinator Groups,

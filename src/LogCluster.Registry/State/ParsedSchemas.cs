@@ -31,7 +31,8 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
                 isNew: false
             );
             // The parsers spend at least a step for every two bytes that they keep.
-            _cache.Set(stored, schema, sizeBytes: 2 * own.StepsSpent);
+            if (2 * own.StepsSpent < _cache.LimitBytes)
+                _cache.Set(stored, schema, sizeBytes: 2 * own.StepsSpent);
             return schema;
         }
         finally
@@ -54,7 +55,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
             version.Schema.Source is var other
             && other.Format == source.Format
             && (source.Metadata ?? other.Metadata) == other.Metadata
-            && references.SetEquals(other.References)
+            && (references.SetEquals(other.References) || source is { Format: SchemaSource.AvroFormat, References: [] })
             && HasMeaning(version.Schema)
         );
 

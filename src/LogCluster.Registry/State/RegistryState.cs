@@ -52,6 +52,8 @@ internal sealed record RegistryState(
 
     public bool Normalizes(string subject) => InForce(RegistryRecords.Config, subject, "normalize") == bool.TrueString;
 
+    public bool ValidatesNew(string subject) => InForce(RegistryRecords.Config, subject, "validateNewSchemas") != bool.FalseString;
+
     public string ModeOf(string subject) =>
         SettingOf(RegistryRecords.Mode, "", "mode") is "READONLY_OVERRIDE" and var all
             ? all

@@ -61,6 +61,12 @@ internal sealed class StateBuilder
             var subject = key.Find("subject")?.GetString() ?? "";
             switch (key.GetProperty("keytype").GetString(), value)
             {
+                // Redpanda, whose keys have this field, leaves the loser of a race for an id in the log.
+                case ("SCHEMA", { } loser)
+                    when key.Find("seq") is not null
+                        && _ids.GetValueOrDefault(NoteId(loser)) is { } winner
+                        && winner.Schema.Source != SchemaSource.From(loser):
+                    return false;
                 case ("SCHEMA", { } schema):
                     return TryAdd(subject, key.GetProperty("version").GetInt32(), schema, keyBytes, valueBytes!);
                 case ("SCHEMA", null):

@@ -14,9 +14,14 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, Effort 
     /// <summary>A longer decimal is shown as bytes, because its digits take quadratic time.</summary>
     public const int DecimalBytesMax = 128;
 
+    /// <summary>The caller discards the JSON, so it gets no text of the schema, and is not kept.</summary>
+    public bool OnlyChecks { get; init; }
+
     public void Read(AvroType type)
     {
         using var level = effort.Descend();
+        if (OnlyChecks)
+            json.Flush();
         switch (type.Kind)
         {
             case AvroKind.Null:
@@ -74,6 +79,8 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, Effort 
     /// <summary>Text from the schema makes the output larger than the input.</summary>
     private string Paid(string text)
     {
+        if (OnlyChecks)
+            return "";
         effort.Spend(2L * text.Length);
         return text;
     }
@@ -129,7 +136,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, Effort 
 
     private void WriteBytes(AvroType type, ReadOnlySpan<byte> bytes)
     {
-        if (type.Scale is not { } scale || bytes.Length is 0 or > DecimalBytesMax)
+        if (OnlyChecks || type.Scale is not { } scale || bytes.Length is 0 or > DecimalBytesMax)
         {
             json.WriteStringValue(Encoding.Latin1.GetString(bytes));
             return;

@@ -20,6 +20,9 @@ internal sealed class AvroParser(Effort effort)
     /// <summary>The named types that the last schema has declared itself.</summary>
     public HashSet<AvroType> Declared { get; } = [];
 
+    /// <summary>Also those of the schemas before it.</summary>
+    public IEnumerable<AvroType> Named => _named.Values;
+
     /// <param name="isStrict">Also checks defaults, and the letters of names.</param>
     public AvroType Parse(JsonElement json, bool isStrict)
     {

@@ -15,12 +15,13 @@ internal sealed class AvroSchema : Schema
         foreach (var import in imports)
             parser.Parse(JsonForms.ParseSchema(import.Text), isStrict: false);
         _root = parser.Parse(JsonForms.ParseSchema(text), isNew);
-        Text = Print(isSorted: false, omitted: null);
-        NormalText = Print(isSorted: true, omitted: null);
-        Meaning = Print(isSorted: true, omitted: "avro.java.string");
+        Text = Print(parser.Declared, isSorted: false, omitted: null);
+        NormalText = Print(parser.Declared, isSorted: true, omitted: null);
+        // Generated classes have the targets of their references inline.
+        Meaning = Print(parser.Named, isSorted: true, omitted: "avro.java.string");
 
-        string Print(bool isSorted, string? omitted) =>
-            JsonForms.TextOf(json => new AvroPrinter(json, [.. parser.Declared], isSorted, omitted).Write(_root, space: ""));
+        string Print(IEnumerable<AvroType> defined, bool isSorted, string? omitted) =>
+            JsonForms.TextOf(json => new AvroPrinter(json, [.. defined], isSorted, omitted).Write(_root, space: ""));
     }
 
     public override string Text { get; }
@@ -30,24 +31,41 @@ internal sealed class AvroSchema : Schema
     public override string Meaning { get; }
 
     /// <summary>Confluent's serializers write the schema "bytes" without a length.</summary>
-    private bool IsRaw => _root is { Kind: AvroKind.Bytes, Scale: null };
+    private bool IsRaw => _root.Kind == AvroKind.Bytes;
 
     private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
         new AvroResolution(effort).ConflictsOf(_root, ((AvroSchema)writer)._root);
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort)
+    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) =>
+        Guard(() =>
+        {
+            using var discarded = new Utf8JsonWriter(Stream.Null);
+            Read(payload, discarded, effort, onlyChecks: true);
+            return true;
+        });
+
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort) =>
+        Read(payload, json, effort, onlyChecks: false);
+
+    private void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort, bool onlyChecks)
     {
         var input = new ByteCursor(payload);
-        new AvroDecoder(input, json, effort).Read(IsRaw ? new(AvroKind.Fixed, default) { SizeBytes = payload.Length } : _root);
+        new AvroDecoder(input, json, effort) { OnlyChecks = onlyChecks }.Read(
+            IsRaw ? new(AvroKind.Fixed, default) { SizeBytes = payload.Length, Scale = _root.Scale } : _root
+        );
         if (!input.Rest.IsEmpty)
             throw new SchemaException("More bytes follow the value.");
     }
 
     private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)
     {
-        var type = IsRaw && value.AsText() is { } text ? new(AvroKind.Fixed, default) { SizeBytes = text.Length } : _root;
-        if (new AvroEncoder(effort, isDefault: false).TryWrite(type, value, output) is { } fault)
+        var encoded = new ArrayBufferWriter<byte>();
+        if (new AvroEncoder(effort, isDefault: false).TryWrite(_root, value, encoded) is { } fault)
             throw new SchemaException($"${fault}.");
+        var bytes = new ByteCursor(encoded.WrittenMemory);
+        if (IsRaw)
+            bytes.ReadZigzag();
+        output.Write(bytes.Rest.Span);
     }
 }
 

@@ -114,8 +114,13 @@ internal sealed partial class JsonValidator(Effort effort)
     {
         var members = value.Members();
         effort.Spend((Effort.PartSteps * (long)value.GetPropertyCount()) + (value.SizeBytes() / 8));
-        if (rule.Required.FirstOrDefault(name => !members.ContainsKey(name)) is { } missing)
-            return $".{Excerpt.Of(missing)} is missing";
+        foreach (var name in rule.Required)
+        {
+            effort.Spend(1 + name.Length);
+            if (!members.ContainsKey(name))
+                return $".{Excerpt.Of(name)} is missing";
+        }
+
         foreach (var (name, dependent) in rule["dependentSchemas"].Concat(rule["dependentRequired"]))
         {
             effort.Spend(1 + name.Length);
@@ -173,7 +178,13 @@ internal sealed partial class JsonValidator(Effort effort)
     {
         effort.Spend(1 + pattern.Length);
         if (!effort.Patterns.TryGetValue(pattern, out var matcher))
+        {
+            // The effort keeps each automaton, so it pays for that memory.
+            var allocatedBytes = GC.GetAllocatedBytesForCurrentThread();
             effort.Patterns[pattern] = matcher = Compile(pattern);
+            effort.Spend(Math.Max(0, GC.GetAllocatedBytesForCurrentThread() - allocatedBytes - CompilationSteps));
+        }
+
         if (matcher is null)
         {
             HasSkippedPattern = true;

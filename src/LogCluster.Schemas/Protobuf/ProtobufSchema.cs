@@ -66,12 +66,43 @@ public sealed class ProtobufSchema : Schema
 
     private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort)
     {
+        var (message, body) = Locate(payload, countsMapEntries: true, effort);
+        var other = Locate(payload, countsMapEntries: false, effort);
+        if (other.Message is not null && other.Message != message && !(message is { IsMapEntry: false } && Fits(message, body, effort)))
+            (message, body) = other;
+        new ProtoJson(effort).Decode(message ?? throw new SchemaException("The schema has no message at that position."), body, json);
+    }
+
+    /// <summary>
+    /// Serializers disagree on whether the hidden message of a map has a position: Python's counts it, and JavaScript's does not.
+    /// </summary>
+    private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(ReadOnlyMemory<byte> payload, bool countsMapEntries, Effort effort)
+    {
         var input = new ByteCursor(payload);
         var count = input.ReadZigzag();
-        var message = At(_outermost, count > 0 ? input.ReadZigzag() : count);
-        for (; count > 1; count--)
-            message = At(message.Nested, input.ReadZigzag());
-        new ProtoJson(effort).Decode(message, input.Rest, json);
+        ProtoMessage? message = At(_outermost, count > 0 ? input.ReadZigzag() : count);
+        for (; count > 1 && message is not null; count--)
+        {
+            effort.Spend(message.Nested.Count);
+            message = message
+                .Nested.Where(one => countsMapEntries || !one.IsMapEntry)
+                .ElementAtOrDefault(int.CreateSaturating(input.ReadZigzag()));
+        }
+
+        return (message, input.Rest);
+    }
+
+    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, Effort effort)
+    {
+        try
+        {
+            ProtoWire.Read(message, body, effort);
+            return true;
+        }
+        catch (SchemaException e) when (e is not TooCostlyException)
+        {
+            return false;
+        }
     }
 
     private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)

@@ -26,6 +26,8 @@ public sealed class SchemasTests
         );
         Assert.Equal(["\"k\"\t{\"sku\":\"A7\"}"], await foreign.LinesAsync("consume t --keys"));
         (await own.RunAsync("consume t")).Failed(0, "seems to have the schema 2");
+        (await own.RunAsync("search t --json sku=A7")).Failed(0, "could not decode 1 value");
+        Assert.Equal(["typo does not exist, so nothing was compared."], await own.LinesAsync("schemas check typo - --type avro", Item));
 
         await foreign.LinesAsync("schemas delete t-value --execute");
         Assert.Equal(3, (await own.ColumnsAsync($"schemas import {url} --execute", "id")).Length);

@@ -6,16 +6,52 @@ namespace LogCluster.Schemas.Tests;
 /// <summary>The three formats by examples. A single quote in them stands for a double one.</summary>
 public sealed class FormatTests
 {
+    private const string MapBeforeMessages =
+        "syntax='proto3'; message M { map<string,int32> a=1; message N { string s=1; } message O { int32 q=1; } }";
+
     private const string Modern = "{'$schema':'https://json-schema.org/draft/2020-12/schema',";
     private const string Point = "{'type':'record','name':'a.P','fields':[{'name':'x','type':['null','int'],'default':null}]}";
 
     internal static Schema Parse(string format, string text) => new SchemaSource(format, text, []).Parse(_ => null, new(), isNew: true);
 
+    [Fact]
+    public void A_check_pays_for_long_names_large_documents_and_automata_but_not_for_output()
+    {
+        var patterns = Enumerable
+            .Range(0, 200)
+            .Select(number => $"{{'pattern':'x|{number}{string.Concat(Enumerable.Repeat("a{1000}", 9))}'}}");
+        (string Schema, string Value)[] hostile =
+        [
+            ("{'items':{'not':{'required':['" + new string('a', 700_000) + "']}}}", $"[{string.Join(',', Enumerable.Repeat("{}", 100))}]"),
+            ("{}", $"[{new string(' ', 5_000_000)}]"),
+            ($"{{'allOf':[{string.Join(',', patterns)}]}}", "\"x\""),
+        ];
+        Assert.All(hostile, one =>
+            Assert.Throws<TooCostlyException>(() => Quoted("JSON", one.Schema).Validate(Encoding.UTF8.GetBytes(one.Value), new()))
+        );
+
+        var effort = new Effort();
+        Quoted("AVRO", $"{{'type':'record','name':'R','fields':[{{'name':'{new string('a', 400)}','type':'null'}}]}}")
+            .Validate(default, effort);
+        Assert.InRange(effort.StepsSpent, 1, 100);
+    }
+
+    [Theory]
+    [InlineData("PROTOBUF", MapBeforeMessages, "0400000a0178", "{'s':'x'}")]
+    [InlineData("PROTOBUF", MapBeforeMessages, "0400020a0178", "{'s':'x'}")]
+    [InlineData("PROTOBUF", MapBeforeMessages, "0400020807", "{'q':7}")]
+    [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':1}", "0f", "1.5")]
+    public void The_payload_of_each_serializer_is_read(string format, string schema, string hex, string expected) =>
+        Assert.Equal(
+            expected,
+            Encoding.UTF8.GetString(Quoted(format, schema).Decode(Convert.FromHexString(hex), new())).Replace('"', '\'')
+        );
+
     [Theory]
     [InlineData("AVRO", Point, "{'x':-2}", "0203")]
     [InlineData("AVRO", "[{'type':'map','values':'int'}," + Point + "]", "{'a.P':{'x':1}}", "020202")]
     [InlineData("AVRO", "'bytes'", "'ab'", "6162")]
-    [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "-0.05", "02FB")]
+    [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "-0.05", "FB")]
     [InlineData("AVRO", "{'type':'int','logicalType':'date'}", "'1970-01-03'", "04")]
     [InlineData("AVRO", "{'type':'long','logicalType':'timestamp-millis'}", "'1970-01-01T00:00:00.001Z'", "02")]
     [InlineData(

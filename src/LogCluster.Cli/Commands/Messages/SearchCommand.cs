@@ -94,6 +94,11 @@ internal sealed class SearchCommand
             $"Found {Plural.Of(matchCount, "match")} in {Plural.Of(search.ReadCount, "record")} of "
                 + $"{Excerpt.OfNames([.. search.Partitions.Select(id => $"{id}")])}.{rest}"
         );
+        if (search.UndecodedCount > 0)
+            await CommandContext.Errors.WriteLineAsync(
+                $"The search could not decode {Plural.Of(search.UndecodedCount, "value")}, so it may have missed matches. "
+                    + SafeText.Escape(search.DecodingFault ?? "If they have schemas, add --schema-registry URL.")
+            );
         return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;
     }
 

@@ -123,7 +123,11 @@ internal static class SchemasCommand
         return command.WithAction(common, async context =>
         {
             var conflicts = await context.Admin.Registry.CheckAsync(context.Get(subject), await file.ReadAsync(context));
-            Print(context, conflicts.DefaultIfEmpty("Compatible."));
+            var isNew = conflicts is [] && await context.Admin.Registry.FindAsync(context.Get(subject)) is null;
+            Print(
+                context,
+                conflicts.DefaultIfEmpty(isNew ? $"{context.Get(subject)} does not exist, so nothing was compared." : "Compatible.")
+            );
             return conflicts is [] ? ExitCode.Done : ExitCode.Failed;
         });
     }
@@ -216,6 +220,8 @@ internal static class SchemasCommand
                 numbers.ForEach(number =>
                     rows.Write(name, number, ExecuteOption.Action(context, execute, isPermanent ? "delete permanently" : "delete"))
                 );
+            if (!isPermanent && !context.Get(execute))
+                await CommandContext.Errors.WriteLineAsync("A topic that demands schemas then refuses records of these versions.");
             ExecuteOption.Remind(context, execute);
         });
     }
