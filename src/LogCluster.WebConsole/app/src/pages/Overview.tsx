@@ -123,7 +123,8 @@ function Backup() {
         </p>
         {backup.deleted.slice(0, deletedTopicsMax).map(({ id, name, ageSeconds, bytes }) => (
           <p key={id}>
-            {name} ({asSize(bytes)}) is deleted, and can come back as it was {asDuration(ageSeconds)} ago: <code>logctl restore topic {name}</code>
+            {name} ({asSize(bytes)}) is deleted, and can come back as it was {asDuration(ageSeconds)} ago:{" "}
+            <code>logctl restore topic {name}</code>
           </p>
         ))}
       </Card>
