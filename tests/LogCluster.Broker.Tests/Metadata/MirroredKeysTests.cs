@@ -28,6 +28,9 @@ public sealed class MirroredKeysTests
                 "max.decompressed.message.bytes",
                 "remote.copy.lag.bytes",
                 "remote.copy.lag.ms",
+                "schema.validation.key",
+                "schema.validation.subjects",
+                "schema.validation.value",
             ];
             Assert.Equal(readOnly, described.Where(config => config.ReadOnly).Select(config => config.Name));
             Assert.Equal(readOnly, created.Topics[0].Configs!.Where(config => config.ReadOnly).Select(config => config.Name));

@@ -22,6 +22,8 @@ public sealed partial class PageCommandsTests : IDisposable
         "tar xzf logcluster-VERSION-linux-x64.tar.gz",
         "logcluster-VERSION-linux-x64/bin/logcluster",
         "export PATH=\"$PWD/artifacts/server:$PWD/artifacts/logctl:$PATH\"",
+        // It needs Kubernetes.
+        "kubectl port-forward mine-0 9192",
         // They need an engine for containers, where "make image-test" loads and runs the images.
         "docker load --input artifacts/image/logcluster-0.9.0-image-amd64.tar.xz",
         "docker run --detach --name kafka -p 127.0.0.1:9092:9092 logcluster:0.9.0",

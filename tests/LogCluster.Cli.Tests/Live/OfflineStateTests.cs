@@ -57,6 +57,7 @@ public sealed class OfflineStateTests
         ["health", "__consumer_offsets"],
         ["cluster describe"],
         ["cluster logdirs"],
+        ["backup status", "no backup"],
         ["migrate check", NoGroups],
         ["quorum describe"],
         ["config describe topic/orders"],
@@ -79,13 +80,14 @@ public sealed class OfflineStateTests
         ["/api/transactions"] = [Copier, NoTransactions],
     };
 
-    /// <summary>These need a connection, or the log of a queue, which the temporary one of this test lacks.</summary>
+    /// <summary>These need a connection, a schema registry, or the log of a queue, which the temporary one of this test lacks.</summary>
     private static readonly string[] UntriedPages =
     [
         "/api/connections/closing",
         "/api/queue/messages",
         "/api/queue/emptying",
         "/api/queue/redrive",
+        "/api/schema",
     ];
 
     [Fact]
