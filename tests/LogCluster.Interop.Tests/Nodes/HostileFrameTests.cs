@@ -104,6 +104,9 @@ public sealed class HostileFrameTests(BrokerFixture fixture) : IClassFixture<Bro
         return bytes;
     }
 
-    /// <summary>Without the audit lines for the bystanders' topics, which may come late.</summary>
-    private string[] Lines => Array.FindAll(fixture.Broker.Lines, line => !line.Contains("[audit ", StringComparison.Ordinal));
+    /// <summary>Without the audit lines for the bystanders' topics and the controller's about the start, which may come late.</summary>
+    private string[] Lines =>
+        Array.FindAll(fixture.Broker.Lines, line =>
+            !line.Contains("[audit ", StringComparison.Ordinal) && !line.Contains("INFO  [controller ", StringComparison.Ordinal)
+        );
 }
