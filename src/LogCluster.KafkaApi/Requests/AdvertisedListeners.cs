@@ -9,8 +9,8 @@ namespace LogCluster.KafkaApi.Requests;
 /// <summary>
 /// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
 /// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
-/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate. A gateway does the
-/// same, and names its own address for every broker.
+/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate. A gateway finds its
+/// address in the same way. It gives clients that address in place of the address of each broker.
 /// </summary>
 public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache metadata)
 {

@@ -30,7 +30,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
                 own,
                 isNew: false
             );
-            // The parsers spend at least a step for every two bytes that they keep.
+            // We estimate its memory from the work of parsing it: two bytes for each step.
             if (2 * own.StepsSpent < _cache.LimitBytes)
                 _cache.Set(stored, schema, sizeBytes: 2 * own.StepsSpent);
             return schema;
