@@ -6,7 +6,8 @@ namespace LogCluster.Node.Partitions;
 
 /// <summary>
 /// Runs the journal of one log directory, for topics with flush.policy=group. One loop makes its entries durable, after which producers get
-/// their responses. The other flushes logs and deletes old files. Both sleep without such topics. Started and stopped once.
+/// their responses. A second does that for the logs that bypass it. The third flushes logs and deletes old files. All sleep without
+/// such topics. Started and stopped once.
 /// </summary>
 public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
 {
@@ -14,11 +15,13 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     private static readonly TimeSpan FullInterval = TimeSpan.FromMilliseconds(100);
 
     private readonly OffsetMonitor _syncs = new(runtime.Time);
+    private readonly OffsetMonitor _bypasses = new(runtime.Time);
     private readonly OffsetMonitor _upkeeps = new(runtime.Time);
 
     public void Start()
     {
         directory.Journal.EntryAdded = () => _syncs.Advance(_syncs.Current + 1);
+        directory.Journal.Bypass.FlushDue = () => _bypasses.Advance(_bypasses.Current + 1);
         directory.Journal.UpkeepDue = () => _upkeeps.Advance(_upkeeps.Current + 1);
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
             {
@@ -26,6 +29,9 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
                 directory.Journal.Notify();
                 return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;
             }));
+        _ = runtime.Loops.RunAsync("journal bypass", () =>
+            RunAsync(_bypasses, () => directory.Journal.Bypass.TryFlush() ? Timeout.InfiniteTimeSpan : FullInterval)
+        );
         _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_upkeeps, () =>
             {
                 directory.MaintainJournal();
@@ -36,6 +42,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     public void Stop()
     {
         _syncs.Close();
+        _bypasses.Close();
         _upkeeps.Close();
     }
 

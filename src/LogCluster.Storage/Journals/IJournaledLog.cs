@@ -20,4 +20,10 @@ internal interface IJournaledLog
 
     /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>
     void StartWriteBack();
+
+    /// <summary>
+    /// Flushes the segments, unless the log has failed or is closed. False if it must be tried again, because a file could not be opened
+    /// or written. Called without any lock.
+    /// </summary>
+    bool TryFlush();
 }

@@ -19,6 +19,13 @@ public sealed class LogJournal : IDisposable
     /// </summary>
     private static int CapacityBytesMax => Knob.Of(4 << 20, min: JournalFrame.HeaderBytes);
 
+    /// <summary>
+    /// Small frames overwrite zeros that were written ahead of them. The file then keeps its length, so a flush writes no metadata.
+    /// </summary>
+    private static int ZerosAheadBytes => Knob.Of(64 << 10, min: 2 << 10);
+
+    private static readonly byte[] PageOfZeros = new byte[4_096];
+
     private readonly Lock _adding = new();
 
     /// <summary>Held while the disk works. May be taken within the lock of a log, never the other way round.</summary>
@@ -37,6 +44,9 @@ public sealed class LogJournal : IDisposable
     private JournalFrame? _current;
     private IDiskFile? _file;
     private long _position;
+
+    /// <summary>The file may have zeros up to here. A start takes them for a torn end.</summary>
+    private long _zerosEnd;
     private long _syncedFrame;
 
     /// <summary>Why the current frame has to wait: the disk is full, or the process has no file descriptor left.</summary>
@@ -70,8 +80,13 @@ public sealed class LogJournal : IDisposable
     /// <summary>Called in the same way when logs should be flushed or files may be obsolete.</summary>
     public Action? UpkeepDue { get; set; }
 
+    public JournalBypass Bypass { get; } = new();
+
     /// <summary>Entries in frames up to this one are durable.</summary>
     internal long SyncedFrame => Volatile.Read(ref _syncedFrame);
+
+    /// <summary>The frame that takes entries now. It may be out of date at once.</summary>
+    internal long OpenFrame => Volatile.Read(ref _next).Number;
 
     /// <summary>Returns the number of the frame that has the entry.</summary>
     /// <param name="from">The end of the log before.</param>
@@ -168,6 +183,7 @@ public sealed class LogJournal : IDisposable
             if (_file is null || (_position > 0 && _position + frame.Length > _fileBytesMax))
                 StartFile(JournalFile.PathOf(_directory, number, _syncMarker));
             _file!.Write(_position, frame);
+            WriteZerosAfter(frame.Length);
             return true;
         }
         catch (IOException fault) when (DiskFull.Is(fault))
@@ -179,9 +195,38 @@ public sealed class LogJournal : IDisposable
         }
     }
 
+    private void WriteZerosAfter(int frameBytes)
+    {
+        // They must last for several frames, or they would only add to the bytes written. A young file gets few.
+        const int FramesMin = 8;
+        var end = _position + frameBytes;
+        var count = (int)Math.Min(Math.Min(ZerosAheadBytes, _position), _fileBytesMax - end);
+        if (end < _zerosEnd || count / FramesMin < frameBytes)
+            return;
+        _zerosEnd = end + count;
+        try
+        {
+            // Linux keeps a large write in large pages, and each flush would then have to look at all of such a page.
+            for (var at = end; at < _zerosEnd; at += PageOfZeros.Length)
+                _file!.Write(at, PageOfZeros.AsSpan(0, (int)Math.Min(PageOfZeros.Length, _zerosEnd - at)));
+        }
+        catch (IOException fault) when (DiskFull.Is(fault))
+        {
+            // The frame itself has found room.
+        }
+    }
+
     private void StartFile(string path)
     {
         Invariant.Check(_writing.IsHeldByCurrentThread);
+        // Only the last file may have a torn end.
+        if (_zerosEnd > _position)
+        {
+            _file!.SetLength(_position);
+            _file.Flush();
+        }
+
+        _zerosEnd = 0;
         var file = _disk.Open(path, DiskOpen.CreateNew);
         _file?.Dispose();
         lock (_files)

@@ -42,6 +42,16 @@ public sealed class JournalCrashTests
             new Run(seed, crash, crashIn, logCount).WorkAndRecover();
     }
 
+    [Theory]
+    [InlineData(SimulatedDiskCrash.PowerLoss, 6)]
+    [InlineData(SimulatedDiskCrash.PowerLoss, 7)]
+    [InlineData(SimulatedDiskCrash.ProcessKill, 8)]
+    public void So_do_logs_that_often_bypass_the_journal(SimulatedDiskCrash crash, int seed) =>
+        Knob.With(
+            (name, _, real) => name == "BypassBytesMin" ? 250 : real,
+            () => Logs_with_a_journal_survive_a_crash_at_every_change_of_the_disk(crash, seed, logCount: 2)
+        );
+
     private sealed class Run
     {
         private readonly SimulatedDisk _disk;
@@ -112,6 +122,7 @@ public sealed class JournalCrashTests
                     break;
                 case 6 or 7:
                     _directory!.MaintainJournal();
+                    _directory.Journal.Bypass.TryFlush();
                     // A crash fails the log that it interrupts, and the maintenance goes on with the others.
                     if (_logs.Any(each => each.Log!.IsFailed))
                         throw new SimulatedDiskCrashException();

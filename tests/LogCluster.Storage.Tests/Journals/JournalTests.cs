@@ -139,6 +139,26 @@ public sealed class JournalTests
         Assert.Equal(1_000, test.Log().LogEndOffset);
     }
 
+    [Theory]
+    [MemberData(nameof(DiskSeeds))]
+    public void Small_frames_seldom_lengthen_a_file_and_its_zeros_are_no_damage(int diskSeed)
+    {
+        var test = new JournaledDirectory(diskSeed, journalBytesMax: 160_000);
+        var (log, lengths) = (test.Log(), new HashSet<(string, long)>());
+        for (var i = 0; i < 400; i++)
+        {
+            test.Append(log);
+            test.Sync();
+            lengths.Add((test.JournalFiles[^1], test.Disk.Stat($"{JournaledDirectory.Root}/{test.JournalFiles[^1]}").LengthBytes));
+        }
+
+        Assert.InRange(test.JournalFiles.Count, 2, 5);
+        Assert.InRange(lengths.Count, 1, 100);
+        test.CrashAndReopen();
+        Assert.Empty(test.Directory.JournalReport.DamagedFiles);
+        Assert.Equal(400, test.Log().LogEndOffset);
+    }
+
     [Fact]
     public void A_clean_stop_leaves_no_journal()
     {

@@ -54,6 +54,20 @@ public sealed class JournalLink : IJournaledLog
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
+    bool IJournaledLog.TryFlush()
+    {
+        try
+        {
+            Owner.Flush();
+            return true;
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            // The users of a log notice when it has failed or is closed.
+            return !_log.IsUsable;
+        }
+    }
+
     void IJournaledLog.StartWriteBack()
     {
         var view = _log.View;

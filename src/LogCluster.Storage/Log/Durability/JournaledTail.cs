@@ -5,6 +5,11 @@ namespace LogCluster.Storage;
 /// <summary>
 /// What the journal of the log directory has of one log (flush.policy=group). Everything below the log end offset is durable in the
 /// segments, or has an entry in the journal. A log that joins with more than that is flushed first. Under the log's lock.
+/// <para>
+/// When one flush would cover many bytes of the log, they get no entries, and the <see cref="JournalBypass"/> flushes the log itself. Small
+/// batches behind them are held back until then. Otherwise a crash could leave entries that follow a gap, and a start would take that for
+/// damage. So a log bypasses the journal for as long as it is busy enough to fill each flush.
+/// </para>
 /// </summary>
 internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, UnflushedParts unflushed)
 {
@@ -16,6 +21,15 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     /// <summary>The state of the log when it joined, until that is durable.</summary>
     private (long EndOffset, long NameChanges)? _joinedAt;
 
+    /// <summary>The offsets that wait for the bypass; null while there are none.</summary>
+    private (long From, long End)? _bypassed;
+
+    /// <summary>The appends behind those offsets.</summary>
+    private readonly List<(long From, long End, byte[] Batches)> _heldBack = [];
+
+    /// <summary>The bytes that are held back, or else those in the last of the frames.</summary>
+    private long _gatheredBytes;
+
     /// <summary>The log's batches go to the journal from now on.</summary>
     public void Join(long logEndOffset)
     {
@@ -26,6 +40,38 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     }
 
     public void Append(long from, long end, ReadOnlySpan<byte> batches)
+    {
+        if (_bypassed is null && (_unsynced.Count == 0 || _unsynced[^1].Frame != journal.OpenFrame))
+            _gatheredBytes = 0;
+        _gatheredBytes += batches.Length;
+        var isLarge = _gatheredBytes >= JournalBypass.BytesMin;
+        if (_bypassed is { } known)
+        {
+            // The log may have been truncated meanwhile.
+            _bypassed = known with { From = Math.Min(known.From, from) };
+            if (isLarge)
+                BypassUpTo(end);
+            else
+                _heldBack.Add((from, end, batches.ToArray()));
+        }
+        else if (isLarge && journal.Bypass.HasRoom)
+        {
+            (_bypassed, _gatheredBytes) = ((from, end), 0);
+            journal.Bypass.Add(log);
+        }
+        else
+        {
+            AddEntry(from, end, batches);
+        }
+    }
+
+    private void BypassUpTo(long end)
+    {
+        _heldBack.Clear();
+        (_bypassed, _gatheredBytes) = (_bypassed!.Value with { End = end }, 0);
+    }
+
+    private void AddEntry(long from, long end, ReadOnlySpan<byte> batches)
     {
         var frame = journal.Add(log, from, end, batches);
         if (_unsynced.Count == 0 || _unsynced[^1].Frame != frame)
@@ -41,15 +87,30 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     /// </summary>
     public void Truncate(long offset)
     {
+        // The log may go on at any offset, so only a flush of all of it closes the gap.
+        if (_bypassed is not null)
+            BypassUpTo(long.MaxValue);
         journal.Add(log, offset, offset, []);
         journal.TrySync();
     }
 
-    /// <summary>The flush of a log that joined does not count if the log was truncated meanwhile. Then it needs another one.</summary>
+    /// <summary>A flush does not count if the log was truncated meanwhile. Then it needs another one.</summary>
     public void OnFlushed(long logEndOffset)
     {
         if (MustBeFlushed(logEndOffset))
             journal.Join(log);
+        if (_bypassed is not { } bypassed)
+            return;
+        if (unflushed.RecoveryPoint < Math.Min(bypassed.End, logEndOffset))
+        {
+            journal.Bypass.Add(log);
+            return;
+        }
+
+        foreach (var (from, end, batches) in _heldBack.Where(held => held.End > unflushed.RecoveryPoint))
+            AddEntry(from, end, batches);
+        _heldBack.Clear();
+        (_bypassed, _gatheredBytes) = (null, 0);
     }
 
     private bool MustBeFlushed(long logEndOffset) =>
@@ -64,7 +125,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         _joinedAt = null;
         while (_unsynced.Count > 0 && _unsynced[0].Frame <= journal.SyncedFrame)
             _unsynced.RemoveAt(0);
-        var synced = logEndOffset;
+        var synced = Math.Min(logEndOffset, _bypassed?.From ?? logEndOffset);
         foreach (var (_, from) in _unsynced)
             synced = Math.Min(synced, from);
         return Math.Max(synced, durable);

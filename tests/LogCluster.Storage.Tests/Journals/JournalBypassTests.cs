@@ -1,0 +1,104 @@
+using LogCluster.Core;
+using LogCluster.Records;
+using LogCluster.Simulation.Disk;
+using LogCluster.Storage.Disk;
+using LogCluster.Storage.Tests.Support;
+
+namespace LogCluster.Storage.Tests.Journals;
+
+public sealed class JournalBypassTests
+{
+    private static readonly string Large = new('x', 70_000);
+    private readonly JournaledDirectory _test = new();
+    private readonly PartitionLog _log;
+
+    public JournalBypassTests()
+    {
+        _log = _test.Log();
+        _log.Config = _log.Config with { SegmentBytes = 1 << 20 };
+    }
+
+    private long JournalBytes => _test.JournalFiles.Sum(name => _test.Disk.Stat($"{JournaledDirectory.Root}/{name}").LengthBytes);
+
+    [Fact]
+    public void A_large_batch_is_written_once_and_acknowledged_after_the_flush_of_its_log()
+    {
+        var other = _test.Log("other");
+        _test.Append(_log);
+        _test.Append(_log, value: Large);
+        _test.Append(_log);
+        _test.Append(other);
+
+        _test.Sync();
+        Assert.Equal((1, 1), (_log.Journal.AcknowledgeableOffset, other.Journal.AcknowledgeableOffset));
+        Assert.True(_test.Directory.Journal.Bypass.TryFlush());
+        Assert.Equal(3, _log.Journal.AcknowledgeableOffset);
+
+        _test.Sync();
+        Assert.InRange(JournalBytes, 1, 1_000);
+        _test.CrashAndReopen();
+        Assert.Equal(3, _test.Log().LogEndOffset);
+    }
+
+    [Fact]
+    public void Small_batches_that_come_during_the_flush_return_to_the_journal()
+    {
+        _test.Append(_log, value: Large);
+        FlushWhile(() =>
+        {
+            _test.Append(_log);
+            _test.Sync();
+            Assert.Equal(0, JournalBytes);
+        });
+
+        Assert.Equal(1, _log.Journal.AcknowledgeableOffset);
+        _test.Sync();
+        Assert.Equal((2, 1), (_log.Journal.AcknowledgeableOffset, _log.RecoveryPoint));
+        _test.CrashAndReopen();
+        Assert.Equal(2, _test.Log().LogEndOffset);
+    }
+
+    [Fact]
+    public void A_flush_from_before_a_truncation_acknowledges_nothing_after_it()
+    {
+        _test.Append(_log, records: 2);
+        _test.Sync();
+        _test.Append(_log, value: Large);
+        FlushWhile(() =>
+        {
+            _test.Append(_log, value: "truncated");
+            _log.TruncateTo(1, TestBatch.StartMs);
+            _test.Append(_log, records: 3);
+        });
+
+        _test.Sync();
+        Assert.Equal(0, _log.Journal.AcknowledgeableOffset);
+        _test.Directory.Journal.Bypass.TryFlush();
+        _test.Sync();
+        Assert.Equal(3, _log.Journal.AcknowledgeableOffset);
+        _test.CrashAndReopen();
+        Assert.Equal(3, _test.Log().LogEndOffset);
+    }
+
+    [Fact]
+    public void Many_small_batches_for_one_flush_count_as_a_large_one()
+    {
+        for (var i = 0; i < 50; i++)
+            _test.Append(_log, value: Large[..16_000]);
+
+        _test.Directory.Journal.Bypass.TryFlush();
+        _test.Sync();
+        Assert.Equal(50, _log.Journal.AcknowledgeableOffset);
+        Assert.InRange(JournalBytes, 1, Large.Length);
+    }
+
+    private void FlushWhile(Action meanwhile)
+    {
+        _test.Disk.Faults.Flushing = _ =>
+        {
+            _test.Disk.Faults.Flushing = null;
+            meanwhile();
+        };
+        Assert.True(_test.Directory.Journal.Bypass.TryFlush());
+    }
+}
