@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 
 namespace LogCluster.Networking.Tcp;
 
@@ -27,8 +28,14 @@ internal sealed class EventLoop : SynchronizationContext
     /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
     private const int CallbacksPerPollMax = 128;
 
+    /// <summary>It also polls after this time, or work that keeps queueing its own next step would hold up all sockets.</summary>
+    private static readonly TimeSpan PollIntervalMax = TimeSpan.FromMicroseconds(500);
+
     /// <summary>A callback that takes longer is slow. To validate a megabyte of gzip takes less.</summary>
     private const int CallbackMsMax = 20;
+
+    /// <summary>The loop has one thread less on call after so long without a backlog.</summary>
+    private const int OnCallMs = 100;
 
     /// <summary>One for each processor, and the rest for calls that block.</summary>
     private static readonly int ThreadsMax = Environment.ProcessorCount + 64;
@@ -52,6 +59,13 @@ internal sealed class EventLoop : SynchronizationContext
 
     /// <summary>The threads that poll or run callbacks.</summary>
     private int _activeThreads;
+
+    /// <summary>
+    /// Up to so many threads wake each other as soon as callbacks wait, because the load has just needed them. One processor is left to
+    /// the supervisor's choice, so a node with two never pays for these wake-ups.
+    /// </summary>
+    private volatile int _threadsOnCall = 1;
+    private long _onCallEndMs;
 
     private EventLoop()
     {
@@ -125,10 +139,17 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void RunCallbacks()
     {
+        var polledAt = Stopwatch.GetTimestamp();
         for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
         {
+            if (Volatile.Read(ref _activeThreads) < _threadsOnCall && !_queue.IsEmpty)
+                AddThread();
             OnCallbackStarting();
             next.Callback(next.State);
+            if (_queue.IsEmpty || Stopwatch.GetElapsedTime(polledAt) < PollIntervalMax)
+                continue;
+            TryPoll();
+            polledAt = Stopwatch.GetTimestamp();
         }
 
         if (!_lowPriorityQueue.TryDequeue(out var turn))
@@ -164,10 +185,13 @@ internal sealed class EventLoop : SynchronizationContext
             stuckChecks = isBehind && !hasStartedCallback ? stuckChecks + 1 : 0;
             if (isBehind && wasBehind)
                 WakeOrAddThread(stuckChecks);
+            else if (_threadsOnCall > 1 && Environment.TickCount64 >= _onCallEndMs)
+                KeepOnCall(_threadsOnCall - 1);
             wasBehind = isBehind;
             idleChecks = hasStartedCallback || !IsIdle ? 0 : idleChecks + 1;
             if (idleChecks < IdleChecksMax)
                 continue;
+            KeepOnCall(1);
             Interlocked.Exchange(ref _isSupervisorAsleep, true);
             _supervisor.SleepIf(() => IsIdle);
             (_isSupervisorAsleep, idleChecks) = (false, 0);
@@ -183,6 +207,7 @@ internal sealed class EventLoop : SynchronizationContext
     private void WakeOrAddThread(int stuckChecks)
     {
         var active = Volatile.Read(ref _activeThreads);
+        KeepOnCall(Math.Max(_threadsOnCall, 2 * active));
         if (_isPolling)
             Poller.Wake();
         else if (
@@ -191,6 +216,9 @@ internal sealed class EventLoop : SynchronizationContext
         )
             AddThread();
     }
+
+    private void KeepOnCall(int count) =>
+        (_threadsOnCall, _onCallEndMs) = (Math.Max(1, Math.Min(count, Environment.ProcessorCount - 1)), Environment.TickCount64 + OnCallMs);
 
     private void AddThread()
     {
@@ -203,6 +231,7 @@ internal sealed class EventLoop : SynchronizationContext
         catch (OutOfMemoryException) when (active > 1)
         {
             // The system allows no further thread. The next check tries again.
+            _threadsOnCall = 1;
             Interlocked.Decrement(ref _activeThreads);
         }
     }

@@ -20,6 +20,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// </summary>
     private const int UnbudgetedFirstFrameBytesMax = 16 * 1024;
 
+    /// <summary>A peer that sends more frames without a pause lets all other connections go first, such as its own consumers.</summary>
+    private const int FramesPerTurnMax = 256;
+
     private readonly ISocketTransport _socket;
     private readonly TcpNetworkOptions _options;
 
@@ -31,6 +34,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
     private bool _hasReceived;
+    private int _framesInTurn;
     private volatile IByteTransport _transport;
     private ReadAhead _receiver;
     private FrameSender _sender;
@@ -96,11 +100,13 @@ internal sealed class TcpFrameChannel : IFrameChannel
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
         // The caller has just handled the last frame, in the same callback.
-        var wasSlow = EventLoop.IsCallbackSlow;
+        var mustYield = EventLoop.IsCallbackSlow || _framesInTurn == FramesPerTurnMax;
+        _framesInTurn = mustYield || _receiver.IsEmpty ? 0 : _framesInTurn + 1;
         if (_receiver.IsEmpty)
             await _transport.WaitToReceiveAsync();
-        if (wasSlow)
+        if (mustYield)
             await EventLoop.YieldAfterSlowCallbackAsync();
+
         // A closed connection must not go on with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();
