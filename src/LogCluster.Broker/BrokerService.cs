@@ -274,6 +274,7 @@ internal sealed class BrokerService : IDisposable
         _server.Limits = _server.Limits with
         {
             ConnectionsMax = limits.ConnectionsMax(configured),
+            SocketsMax = limits.ConnectionsMax(int.MaxValue),
             ConnectionsMaxOrigin =
                 limits.ConnectionsMax(configured) < configured ? "the clients' share of the open files" : "max.connections",
             ConnectionsPerAddressMax = current.MaxConnectionsPerIp,

@@ -536,5 +536,5 @@ public sealed partial class Connection : IDisposable
 }
 
 /// <summary>A client whose requests arrive through the gateway of another node.</summary>
-/// <param name="IsSplit">The gateway sends only parts of them, and charges their quotas itself.</param>
+/// <param name="IsSplit">The gateway sends only parts of them, and charges their bytes itself.</param>
 public sealed record ForwardedClient(Caller Caller, bool IsSplit);

@@ -22,6 +22,9 @@ public sealed record ConnectionLimits
     /// <summary><c>max.connections</c>.</summary>
     public int ConnectionsMax { get; init; } = int.MaxValue;
 
+    /// <summary>The connections of clients together with the links of their gateways, as far as the open files allow.</summary>
+    public int SocketsMax { get; init; } = int.MaxValue;
+
     /// <summary>What sets <see cref="ConnectionsMax"/>, for the log.</summary>
     public string ConnectionsMaxOrigin { get; init; } = "max.connections";
 

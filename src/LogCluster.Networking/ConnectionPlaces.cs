@@ -18,12 +18,15 @@ internal sealed class ConnectionPlaces
     /// <summary>Ordinary ones whose address is that of a gateway, which has counted the address of their client.</summary>
     private readonly HashSet<Connection> _forwarded = [];
 
-    /// <summary>Sockets that take an ordinary place, but are no connections of this server.</summary>
+    /// <summary>Sockets that serve clients, but are no connections of this server.</summary>
     public int LentCount { get; set; }
 
     public IReadOnlyList<(Connection Connection, string Limit)> OnTrial => _onTrial;
 
-    public bool HasRoom(ConnectionLimits limits) => _ordinary.Count + LentCount < limits.ConnectionsMax;
+    public bool HasSocket(ConnectionLimits limits) => _ordinary.Count + LentCount < limits.SocketsMax;
+
+    /// <summary>The links of gateways count only as sockets, or admitted clients could be left without a way to their leaders.</summary>
+    public bool HasRoom(ConnectionLimits limits) => _ordinary.Count - _forwarded.Count < limits.ConnectionsMax && HasSocket(limits);
 
     /// <summary>Gives the connection an ordinary place and returns null, or returns the limit that prevents it.</summary>
     public string? TryAdd(Connection connection, ConnectionLimits limits)

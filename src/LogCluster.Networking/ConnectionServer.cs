@@ -91,12 +91,12 @@ public sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Counts another socket among the connections of clients, until the result is disposed once. Null at their limit.</summary>
+    /// <summary>Counts another socket among those for clients, until the result is disposed once. Null at their limit.</summary>
     public IDisposable? TryLendPlace()
     {
         lock (_lock)
         {
-            if (!_places.HasRoom(_limits))
+            if (!_places.HasSocket(_limits))
                 return null;
             _places.LentCount++;
             return new LentPlace(this);
@@ -167,7 +167,7 @@ public sealed partial class ConnectionServer(
     {
         try
         {
-            using (TryLendPlace() ?? throw new InvalidFrameException($"{_limits.ConnectionsMaxOrigin} is {_limits.ConnectionsMax}"))
+            using (TryLendPlace() ?? throw new InvalidFrameException("The clients have used up their share of the open files."))
             using (time.CreateTimer(_ => channel.Dispose(), null, ProxyHeaderTimeMax, Timeout.InfiniteTimeSpan))
                 await network.RunOnLoopAsync(channel.ReceiveProxyHeaderAsync);
             pauses.Extend(Admit(name, channel, sessions));

@@ -31,7 +31,9 @@ internal static class FetchRoute
                 }
             )
         );
-        var parts = call.Gateway.Rotate(call.Split(topics, (part, own) => part.Topics = own));
+
+        // Clients rotate their partitions too, and two rotations could cancel each other.
+        var parts = call.Gateway.Rotate(call.Split(topics.OrderBy(one => one.Broker), (part, own) => part.Topics = own));
         var race = new FetchRace<FetchRequest, FetchResponse>(call);
         var bytesMax = race.LimitBytes(request.MaxBytes);
         foreach (var part in parts)

@@ -36,7 +36,7 @@ internal sealed class GatewayClient : IRequestRouter
 
     public ClientLinks Links { get; }
 
-    public FirstBatches FirstBatches { get; } = new();
+    public BatchOrder Order { get; } = new();
 
     /// <summary>Its share sessions. Their requests come one at a time.</summary>
     public Dictionary<(string? GroupId, string? MemberId), SplitShareSession> Shares { get; } = [];

@@ -120,7 +120,7 @@ internal sealed partial class NodeLink : IDisposable
                 return;
             using var place = _node.Listeners.TryLendPlace();
             if (place is null)
-                LogGatewayRefused(_node.Log, _broker!.Id, "this node has reached its limit of connections");
+                LogGatewayRefused(_node.Log, _broker!.Id, "the clients of this node have used up their share of the open files");
             else
                 await StayConnectedAsync(new(endpoint.Host, endpoint.Port), client);
         }

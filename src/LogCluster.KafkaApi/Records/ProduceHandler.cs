@@ -31,6 +31,10 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
         var appending = service.AppendAsync(context.Client, call);
         await (appending.IsCompleted ? appending : HoldNextRequestAsync(appending, context));
         context.ReleaseRequest();
+
+        // The end of a gateway's link would tell its client nothing, and would lose the requests behind this one.
+        if (request.Acks == 0 && context.Connection.Forwarded is { IsSplit: true })
+            return null;
         if (request.Acks == 0)
             return call.Batches.Find(batch => batch.Result.Error != ErrorCode.None) is { } failed
                 ? throw new InvalidFrameException($"A Produce request with acks=0 failed with {failed.Result.Error}.")

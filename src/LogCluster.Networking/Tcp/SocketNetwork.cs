@@ -54,7 +54,7 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
         try
         {
             transport = TransportOf(connected);
-            return ChannelOf(connected, transport, connected.RemoteEndPoint);
+            return ChannelOf(connected, transport, connected.RemoteEndPoint, options);
         }
         catch
         {
@@ -63,7 +63,7 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
         }
     }
 
-    private protected IFrameChannel ChannelOf(Socket socket, ISocketTransport transport, EndPoint? remote)
+    private protected static IFrameChannel ChannelOf(Socket socket, ISocketTransport transport, EndPoint? remote, TcpNetworkOptions options)
     {
         socket.NoDelay = true;
         if (options.SendBufferBytes > 0)
@@ -85,8 +85,10 @@ public abstract class SocketNetwork(TcpNetworkOptions options) : INetwork
 /// <summary>Limits and socket settings.</summary>
 public sealed record TcpNetworkOptions
 {
+    private const int UsualFrameBytesMax = 100 * 1024 * 1024;
+
     /// <summary><c>socket.request.max.bytes</c>: the largest accepted frame.</summary>
-    public int FrameBytesMax { get; init; } = 100 * 1024 * 1024;
+    public int FrameBytesMax { get; init; } = UsualFrameBytesMax;
 
     /// <summary><c>socket.listen.backlog.size</c>.</summary>
     public int Backlog { get; init; } = 50;
@@ -99,4 +101,7 @@ public sealed record TcpNetworkOptions
 
     /// <summary>The shared budget of all received frames until they are disposed; null for no limit.</summary>
     public MemoryBudget? ReceiveBudget { get; init; }
+
+    /// <summary>A lower limit for requests must not refuse the responses that followers and gateways have asked for.</summary>
+    internal TcpNetworkOptions ForResponses() => this with { FrameBytesMax = Math.Max(FrameBytesMax, UsualFrameBytesMax) };
 }

@@ -42,7 +42,7 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
             cancellation.ThrowIfCancellationRequested();
             if (socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error) is int error and not 0)
                 throw new SocketException(error);
-            return ChannelOf(socket, polled, endPoint);
+            return ChannelOf(socket, polled, endPoint, Options.ForResponses());
         }
         catch
         {

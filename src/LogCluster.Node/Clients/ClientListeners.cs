@@ -93,8 +93,7 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
             // Before their logins all clients have the same name, and would pay for each other.
             if (quotas.IsEmpty || (protocol.PrecedesLogin(frame) && connection.Caller.Principal == Principal.Anonymous))
                 return null;
-            if (connection.Forwarded is { IsSplit: true })
-                return null;
+
             var (clientId, isProduce) = protocol.Peek(frame, connection);
             return quotas.BeginRequest(new(connection.Origin, clientId, "a request", connection), isProduce);
         }

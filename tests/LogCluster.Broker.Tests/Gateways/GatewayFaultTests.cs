@@ -31,18 +31,24 @@ public sealed class GatewayFaultTests
             }
         );
 
-    [Fact]
-    public void No_batch_overtakes_a_lost_first_one() =>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public void No_batch_overtakes_a_lost_one(int lost) =>
         Run(
             async (cluster, client) =>
             {
                 var dead = cluster.Bystander();
+                for (var sequence = 0; sequence < lost; sequence++)
+                    Assert.Equal(sequence, (await SendAsync(sequence)).BaseOffset);
                 cluster.Kill(dead);
-                Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, (await SendAsync(0)).ErrorCode);
+                Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, (await SendAsync(lost)).ErrorCode);
                 await cluster.PassAsync(12);
-                Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, (await SendAsync(1)).ErrorCode);
-                Assert.Equal(0, (await SendAsync(0)).BaseOffset);
-                Assert.Equal(1, (await SendAsync(1)).BaseOffset);
+
+                for (var sequence = lost + 1; sequence < lost + 5; sequence++)
+                    Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, (await SendAsync(sequence)).ErrorCode);
+                for (var sequence = lost; sequence < lost + 5; sequence++)
+                    Assert.Equal(sequence, (await SendAsync(sequence)).BaseOffset);
 
                 Task<ProduceResponse.PartitionProduceResponse> SendAsync(int sequence) =>
                     client.ProduceAsync(Topic, Batches.Idempotent(7, 0, sequence, "a"), partition: dead - 1);
@@ -129,6 +135,54 @@ public sealed class GatewayFaultTests
             },
             ("max.connections", "30"),
             ("max.connections.per.ip.overrides", "node1:4")
+        );
+
+    [Fact]
+    public void Each_client_within_max_connections_reaches_all_leaders() =>
+        Run(
+            async (cluster, _) =>
+            {
+                for (var i = 0; i < 25; i++)
+                    Assert.Equal(["", "", ""], (await (await cluster.ConnectGatewayAsync()).CallAsync(FetchAll(), 12)).Outcomes());
+            },
+            ("max.connections", "40")
+        );
+
+    [Fact]
+    public void A_refused_batch_without_acknowledgement_costs_no_later_one() =>
+        Run(
+            async (cluster, client) =>
+            {
+                foreach (var batch in new[] { Batches.Of("a"), Batches.OfSize(20_000), Batches.Of("b") })
+                {
+                    var request = ProduceAll(batch, acks: 0);
+                    request.TopicData[0].PartitionData.RemoveAt(0);
+                    await client.SendAsync(request, 12);
+                }
+
+                await cluster.PassAsync(2);
+                using var reader = await cluster.ConnectGatewayAsync();
+                Assert.Equal(["", "ab", "ab"], (await reader.CallAsync(FetchAll(), 12)).Outcomes());
+            },
+            ("message.max.bytes", "10000")
+        );
+
+    [Fact]
+    public void No_broker_starves_when_the_client_rotates_its_partitions() =>
+        Run(
+            async (_, client) =>
+            {
+                await client.CallAsync(ProduceAll(Batches.Of("a")), 12);
+                var served = new HashSet<int>();
+                for (var first = 0; first < 2; first++)
+                {
+                    var fetch = FetchAll(bytesMax: 1);
+                    fetch.Topics = [Requests.Topic(12, Topic, Uuid.Zero, (first, 0), (1 - first, 0))];
+                    served.Add(Array.IndexOf((await client.CallAsync(fetch, 12)).Outcomes(), "a"));
+                }
+
+                Assert.Equal([0, 1], served.Order());
+            }
         );
 
     private static void CutLinksToNode2(TestCluster cluster) =>

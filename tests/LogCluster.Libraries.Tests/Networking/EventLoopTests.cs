@@ -218,6 +218,19 @@ public sealed class EventLoopTests
     }
 
     [Fact]
+    public async Task A_low_limit_for_requests_refuses_no_response()
+    {
+        await using var server = new TestServer { Handler = _ => Task.FromResult<WireWriter?>(TestServer.FrameOf(new byte[5_000])) };
+        using var known = await server.ConnectAsync();
+        using var channel = await new TcpNetwork(new() { FrameBytesMax = 1_000 }).ConnectAsync(known.Remote, CancellationToken.None);
+
+        await channel.SendAsync(TestServer.FrameOf([1]));
+
+        using var response = await channel.ReceiveAsync();
+        Assert.Equal(5_000, response!.Length);
+    }
+
+    [Fact]
     public async Task A_refused_connection_says_so()
     {
         using var bound = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
