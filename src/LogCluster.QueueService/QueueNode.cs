@@ -138,6 +138,11 @@ public sealed class QueueNode : ILinkReceiver
             case QueueHandover handover:
                 _leaders.Post(handover.Queue, handover.Partition, message);
                 break;
+            case QueueRollCall call:
+                var called = _gateway.Addresses.All.OfType<Attachment>().Where(one => one.IsTo(call.Queue, call.Partition)).ToList();
+                called.ForEach(attachment => attachment.Hurry());
+                _links.Respond(message, new QueueRollCall { Attachments = called.ConvertAll(attachment => attachment.Id) });
+                break;
             case QueueRoom room:
                 _leaders.Post(room.Queue, 0, message);
                 break;

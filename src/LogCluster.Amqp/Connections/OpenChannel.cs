@@ -8,9 +8,13 @@ namespace LogCluster.Amqp.Connections;
 /// <summary>Turns the methods of one channel, between its open and its close, into calls of the service. One at a time.</summary>
 internal sealed class OpenChannel(ChannelLine channel, Session session)
 {
+    /// <summary>After so many declarations that had to wait for publishes, the client evidently declares before each publish.</summary>
+    private const int WaitingDeclarationsMax = 16;
+
     private readonly QueueOperations _queues = new(session);
     private readonly ExchangeOperations _exchanges = new(session);
     private string? _lastDeclared;
+    private int _waitingDeclarations;
 
     public ChannelPublisher Publisher { get; } = new(channel, session);
 
@@ -46,7 +50,7 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
     /// <summary>Any other method. It sees the effects of all earlier publishes and settlements of the channel.</summary>
     public async Task ExecuteAsync(ClientMethod method)
     {
-        await Publisher.DrainAsync();
+        await WaitForPublishesAsync(method);
         await session.WaitForTopologyAsync();
         Consumers.Flush();
         switch (method)
@@ -101,6 +105,21 @@ internal sealed class OpenChannel(ChannelLine channel, Session session)
         {
             Publisher.Close();
         }
+    }
+
+    /// <summary>
+    /// A client that declares before each publish would get one message into each flush. So its declarations stop waiting, and their count
+    /// may lack the messages that are under way. A passive declaration asks for that count, and always waits.
+    /// </summary>
+    private Task WaitForPublishesAsync(ClientMethod method)
+    {
+        if (method is not (ClientMethod.DeclareQueue { Passive: false } or ClientMethod.DeclareExchange or { Id: MethodId.QueueBind }))
+            _waitingDeclarations = 0;
+        else if (_waitingDeclarations == WaitingDeclarationsMax)
+            return Task.CompletedTask;
+        else if (Publisher.WaitingSinceMs != long.MaxValue)
+            _waitingDeclarations++;
+        return Publisher.DrainAsync();
     }
 
     /// <summary>The methods whose response has no fields.</summary>

@@ -55,6 +55,8 @@ internal sealed class Attachment : ILinkReceiver
 
     public AmqpQueue Queue { get; }
 
+    public Uuid Id => _id;
+
     /// <summary>By the id of the consumer.</summary>
     public SortedDictionary<int, Feed> Feeds { get; } = [];
 
@@ -108,6 +110,11 @@ internal sealed class Attachment : ILinkReceiver
                 ReservedMax = reservedMax,
             }
         );
+
+    public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
+
+    /// <summary>A new leader waits for it, so its pauses between attempts begin anew. From any thread.</summary>
+    public void Hurry() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
 
     public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);
 

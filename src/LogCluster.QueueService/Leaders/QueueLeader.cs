@@ -201,8 +201,7 @@ internal sealed class QueueLeader
     /// </summary>
     private async Task CollectClaimsAsync()
     {
-        await _node.PauseAsync(TakeoverMs);
-        var commands = TakeAll().ToList();
+        var commands = await WaitForChannelsAsync();
         var states =
             from received in commands.OfType<Command.Receive>()
             let update = received.Message.Body as QueueUpdate
@@ -213,6 +212,42 @@ internal sealed class QueueLeader
             _consumers.TryUpdate(from, update);
         foreach (var command in commands)
             await HandleAsync(command);
+    }
+
+    /// <summary>
+    /// Gathers commands until each channel that the live nodes name has sent its state, or the time is over. A node of release 0.9.0 does
+    /// not respond.
+    /// </summary>
+    private async Task<List<Command>> WaitForChannelsAsync()
+    {
+        var endMs = _node.MonotonicMs + TakeoverMs;
+        var call = new QueueRollCall { Queue = _queue.Id, Partition = _partition };
+        List<QueueRollCall?>? responses = null;
+        // A former leader that is alive needs the time to hand over its marks.
+        if (!_node.Image.Brokers.Keys.All(_node.IsLive))
+            _node.Spawn(async () =>
+            {
+                var nodes = _node.Image.Brokers.Keys.Where(_node.IsLive);
+                Volatile.Write(ref responses, await nodes.Select(peer => _links.CallAsync<QueueRollCall>(peer, call)).InOrderAsync());
+                Wake();
+            });
+
+        var (commands, heard) = (new List<Command>(), new HashSet<Uuid>());
+        while (_node.MonotonicMs < endMs && Volatile.Read(ref responses)?.TrueForAll(IsHeard) != true)
+        {
+            _alarm.WakeBy(endMs);
+            await _inbox.WaitAsync();
+            foreach (var command in TakeAll())
+            {
+                commands.Add(command);
+                if (command is Command.Receive({ Body: QueueUpdate { State: not null } update }))
+                    heard.Add(update.Attachment);
+            }
+        }
+
+        return commands;
+
+        bool IsHeard(QueueRollCall? response) => response is not null && heard.IsSupersetOf(response.Attachments);
     }
 
     private async ValueTask TurnAsync()

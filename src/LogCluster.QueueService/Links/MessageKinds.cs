@@ -31,6 +31,7 @@ internal static class MessageKinds
         Kind<SurveyResult>(),
         Kind<DelayBacklog>(),
         Kind<QueueHandover>(),
+        Kind<QueueRollCall>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

@@ -35,6 +35,53 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
+    public void A_new_leader_delivers_as_soon_as_all_channels_have_claimed_their_messages()
+    {
+        using var cluster = AmqpNodes.Three();
+        var (staying, dying) = (cluster.ActiveController(), (cluster.ActiveController() % 3) + 1);
+        cluster.RunAmqp(staying, async channel =>
+        {
+            var queue = await channel.DeclareAsync("q");
+            while (LeaderOf(queue) != dying)
+                queue = await channel.DeclareAsync($"{queue}q");
+            await channel.FillAsync(queue, "held", "next");
+            var holder = await cluster.OpenAmqpAsync(6 - staying - dying);
+            Assert.NotNull(await holder.GetAsync(queue));
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+
+            cluster.Kill(dying);
+            while (LeaderOf(queue) == dying)
+                await cluster.Delay(TimeSpan.FromMilliseconds(1));
+            var electedAt = cluster.World.Now;
+
+            Assert.Equal(["next"], await channel.DrainAsync(queue));
+            Assert.InRange((cluster.World.Now - electedAt).TotalMilliseconds, 0, 450);
+        });
+
+        int LeaderOf(string queue) => cluster.Image.FindTopic($"{queue}-queue")!.Partitions[0].Leader.Value;
+    }
+
+    [Fact]
+    public void A_client_that_declares_before_each_publish_stops_waiting_for_replicas_but_a_count_still_does()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
+        cluster.RunAmqp(cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value, async channel =>
+        {
+            var counts = new List<long>();
+            for (var i = 0; i < 100; i++)
+            {
+                _ = channel.PublishAsync("", "jobs", "job");
+                counts.Add((await channel.CallAsync("queue.declare", "jobs", false, true)).Number("messages"));
+            }
+
+            Assert.Equal(Enumerable.Range(1, 16).Select(count => (long)count), counts.Take(16));
+            Assert.Contains(counts.Index(), one => one.Item <= one.Index);
+            Assert.Equal(100, await channel.CountAsync("jobs"));
+        });
+    }
+
+    [Fact]
     public void A_declaration_waits_while_another_node_stops()
     {
         using var cluster = AmqpNodes.Three();
