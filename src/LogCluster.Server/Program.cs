@@ -35,6 +35,8 @@ internal static class Program
                 return 0;
         }
 
+        if (commandLine.Command == "serve")
+            MachineDefaults.Here.RestartForCollector();
         var dev = commandLine.Dev;
         using var streams = commandLine.Command == "serve" || dev is not null ? new StandardStreams() : null;
         if (dev?.FindConflict() is { } conflict)
@@ -58,6 +60,7 @@ internal static class Program
             return 1;
         }
 
+        config = MachineDefaults.Here.ApplyTo(config);
         if (dev is not null)
             dev = dev with
             {

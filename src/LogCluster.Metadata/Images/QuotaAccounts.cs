@@ -1,10 +1,12 @@
+using System.Collections.Concurrent;
 using LogCluster.Core.Security;
 
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
 /// Tracks quota usage. Clients share an account if they have the same values for the parts of a quota's entity. Clients choose their
-/// ids, so the accounts have a limit: beyond it all newcomers under one quota share one. For one thread at a time.
+/// ids, so the accounts have a limit: beyond it all newcomers under one quota share one. Thread-safe, and it takes a lock only to add
+/// or remove accounts. The caller guards each account.
 /// </summary>
 /// <param name="isIdle">Whether a new account would be as good at this time, in ms.</param>
 public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, long, bool> isIdle)
@@ -13,14 +15,15 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
     private const int ClientIdLengthMax = 256;
     private const long SweepIntervalMs = 10_000;
 
-    private readonly Dictionary<(QuotaEntity Holder, string Key, bool IsOverflow), TAccount> _accounts = [];
+    private readonly Lock _lock = new();
+    private readonly ConcurrentDictionary<(QuotaEntity Holder, string Key, bool IsOverflow), TAccount> _accounts = [];
     private long _sweptAtMs;
 
-    public int Count => _accounts.Count;
+    public int Count { get; private set; }
 
     public TAccount Open(Quota quota, QuotaEntity client, long monotonicMs)
     {
-        if (monotonicMs - _sweptAtMs >= SweepIntervalMs)
+        if (monotonicMs - Volatile.Read(ref _sweptAtMs) >= SweepIntervalMs)
             Sweep(monotonicMs);
         var clientId = client.ClientId is { Length: > ClientIdLengthMax } id ? id[..ClientIdLengthMax] : client.ClientId;
         var holder = new QuotaEntity(
@@ -28,21 +31,30 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
             quota.Entity.ClientId is null ? null : clientId,
             client.Ip
         );
-        var key = (holder, quota.Key, false);
-        if (_accounts.Count >= AccountsMax && !_accounts.ContainsKey(key))
-            key = (quota.Entity, quota.Key, true);
-        if (!_accounts.TryGetValue(key, out var account))
-            _accounts[key] = account = open();
-        return account;
+        return _accounts.TryGetValue((holder, quota.Key, false), out var account) ? account : AddAccount(quota, holder);
     }
 
+    private TAccount AddAccount(Quota quota, QuotaEntity holder)
+    {
+        lock (_lock)
+        {
+            var key = Count < AccountsMax ? (holder, quota.Key, false) : (quota.Entity, quota.Key, true);
+            if (_accounts.TryGetValue(key, out var account))
+                return account;
+            Count++;
+            return _accounts[key] = open();
+        }
+    }
+
+    /// <summary>A client that returns at this very moment may have one request counted in the account that goes.</summary>
     private void Sweep(long monotonicMs)
     {
-        _sweptAtMs = monotonicMs;
-        foreach (var (key, account) in _accounts)
+        lock (_lock)
         {
-            if (isIdle(account, monotonicMs))
-                _accounts.Remove(key);
+            Volatile.Write(ref _sweptAtMs, monotonicMs);
+            foreach (var (key, _) in _accounts.Where(entry => isIdle(entry.Value, monotonicMs)))
+                _accounts.TryRemove(key, out _);
+            Count = _accounts.Count;
         }
     }
 }

@@ -11,7 +11,7 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Node.Quotas;
 
 /// <summary>
-/// Measures what the clients of this broker use of their quotas (KIP-13, KIP-124, KIP-612). Only clients with a quota take its lock.
+/// Measures what the clients of this broker use of their quotas (KIP-13, KIP-124, KIP-612). A request locks only its own account.
 /// Thread-safe.
 /// </summary>
 public sealed class ClientQuotas : IConnectionRates
@@ -39,7 +39,14 @@ public sealed class ClientQuotas : IConnectionRates
         Time = time;
         var samples = live.Current.QuotaWindowNum;
         SampleMs = live.Current.QuotaWindowSizeSeconds * 1_000L;
-        _accounts = new(() => new(samples, SampleMs), (rate, monotonicMs) => rate.IsIdle(monotonicMs));
+        _accounts = new(
+            () => new(samples, SampleMs),
+            (rate, monotonicMs) =>
+            {
+                lock (rate)
+                    return rate.IsIdle(monotonicMs);
+            }
+        );
         _connections = new(samples, SampleMs);
     }
 
@@ -153,10 +160,10 @@ public sealed class ClientQuotas : IConnectionRates
     /// <summary>Adds to a client's use, and returns how many ms it must pause.</summary>
     internal double Charge(Quota quota, QuotaEntity client, long amount)
     {
-        lock (_lock)
+        var monotonicMs = MonotonicMs;
+        var rate = _accounts.Open(quota, client, monotonicMs);
+        lock (rate)
         {
-            var monotonicMs = MonotonicMs;
-            var rate = _accounts.Open(quota, client, monotonicMs);
             rate.Record(amount, monotonicMs);
             return rate.ExcessMs(quota.Rate, monotonicMs);
         }
@@ -176,13 +183,16 @@ public sealed class ClientQuotas : IConnectionRates
             {
                 // A refused connection does not count, or a client that retries would never get in, and would hold up all others.
                 var rate = _accounts.Open(quota, client, monotonicMs);
-                if (rate.ExcessMs(quota.Rate, monotonicMs, further: 1) > 0)
+                lock (rate)
                 {
-                    _metrics?.Throttled(QuotaKeys.Connections, pauseMs: 0);
-                    return ($"its address has exceeded its {QuotaKeys.Connections}", TimeSpan.Zero);
-                }
+                    if (rate.ExcessMs(quota.Rate, monotonicMs, further: 1) > 0)
+                    {
+                        _metrics?.Throttled(QuotaKeys.Connections, pauseMs: 0);
+                        return ($"its address has exceeded its {QuotaKeys.Connections}", TimeSpan.Zero);
+                    }
 
-                rate.Record(1, monotonicMs);
+                    rate.Record(1, monotonicMs);
+                }
             }
 
             _connections.Record(1, monotonicMs);

@@ -1,0 +1,49 @@
+using System.Collections;
+using System.Runtime.InteropServices;
+using LogCluster.Metadata.Configuration;
+
+namespace LogCluster.Server;
+
+/// <summary>The defaults that follow the size of the machine, or of the container. A node with few cores keeps the usual ones.</summary>
+/// <param name="HeapBytes">The most memory that the collector may use.</param>
+internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
+{
+    private const string YoungBytesVariable = "DOTNET_GCgen0size";
+
+    public static MachineDefaults Here => new(Environment.ProcessorCount, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
+
+    /// <summary>
+    /// The fetchers for each leader. One appends on one thread at a time, and holds a response in memory. So there is one for each four
+    /// cores and each GiB, and at most eight.
+    /// </summary>
+    public int Fetchers => (int)Math.Clamp(Math.Min(Cores / 4, HeapBytes >> 30), 1, 8);
+
+    /// <summary>
+    /// How much the node allocates between two young collections; null leaves that to the runtime. Each collection stops all threads, and
+    /// more cores allocate faster. So it is 4 MiB for each core, within a 32nd of the heap.
+    /// </summary>
+    public long? YoungBytes => Math.Min(Math.Min(Cores, 32) * (4L << 20), HeapBytes / 32) is >= 16 << 20 and var bytes ? bytes : null;
+
+    public NodeConfig ApplyTo(NodeConfig config) =>
+        Fetchers > 1 ? config.WithDefault("num.replica.fetchers", $"{Fetchers}", $"default of a node with {Cores} cores") : config;
+
+    /// <summary>
+    /// The collector reads its settings only at the start of a process. So this replaces the program by itself, with one more variable and
+    /// the same process id. It returns if there is nothing to set, the operator has set the variable, or the system refuses.
+    /// </summary>
+    public void RestartForCollector()
+    {
+        const string Arguments = "/proc/self/cmdline";
+        if (YoungBytes is not { } bytes || Environment.GetEnvironmentVariable(YoungBytesVariable) is not null || !File.Exists(Arguments))
+            return;
+        var variables = Environment.GetEnvironmentVariables().Cast<DictionaryEntry>().Select(entry => $"{entry.Key}={entry.Value}");
+        _ = Execute(
+            Environment.ProcessPath!,
+            [.. File.ReadAllText(Arguments).Split('\0')[..^1], null],
+            [.. variables, $"{YoungBytesVariable}={bytes:X}", null]
+        );
+    }
+
+    [LibraryImport("libc", EntryPoint = "execve", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int Execute(string path, string?[] arguments, string?[] variables);
+}
