@@ -168,6 +168,13 @@ internal readonly record struct ProcessFigures(
         );
     }
 
+    /// <summary>The bytes that a process has made its disks write so far.</summary>
+    public static long WrittenBytesOf(int pid) =>
+        long.Parse(
+            File.ReadLines($"/proc/{pid}/io").Select(line => line.Split(": ")).First(pair => pair[0] == "write_bytes")[1],
+            CultureInfo.InvariantCulture
+        );
+
     private static double Kilobytes(int pid, string name)
     {
         var line = File.ReadLines($"/proc/{pid}/status").First(line => line.StartsWith(name + ":", StringComparison.Ordinal));

@@ -3,6 +3,7 @@ using LogCluster.LoadGenerator;
 using LogCluster.LoadGenerator.Clusters;
 using LogCluster.LoadGenerator.Compaction;
 using LogCluster.LoadGenerator.Controllers;
+using LogCluster.LoadGenerator.Cores;
 using LogCluster.LoadGenerator.Flushes;
 using LogCluster.LoadGenerator.Groups;
 using LogCluster.LoadGenerator.Memory;
@@ -22,6 +23,12 @@ if (Array.IndexOf(args, "queues") is var queues and > 0)
     return await QueueSuite.RunAsync(SuiteOptions.Parse(args[..queues]));
 if (Array.IndexOf(args, "amqp") is var amqp and > 0)
     return await AmqpSuite.RunAsync(args[0], args[(amqp + 1)..]);
+if (Array.IndexOf(args, "shapes") is var shapes and > 0)
+    return await ShapeSuite.RunAsync(SuiteOptions.Parse(args[..shapes]), args[(shapes + 1)..]);
+if (Array.IndexOf(args, "cores") is var cores and > 0)
+    return await CoreSuite.RunAsync(args[0], args[(cores + 1)..]);
+if (args is [_, .., "threads"])
+    return await LoopBursts.RunAsync();
 if (Array.IndexOf(args, "delays") is var delays and > 0)
     return await DelaySuite.RunAsync(args[0], args[(delays + 1)..]);
 if (Array.IndexOf(args, "exchanges") is var exchanges and > 0)

@@ -75,6 +75,9 @@ internal static class StockClient
             FetchMaxBytes = 50 * 1024 * 1024,
             MaxPartitionFetchBytes = 10 * 1024 * 1024,
             CheckCrcs = false,
+
+            // By default librdkafka sleeps for a second whenever its queue is full, which a faster broker causes more often.
+            FetchQueueBackoffMs = 10,
         };
         using var consumer = new ConsumerBuilder<Ignore, byte[]>(config).Build();
         consumer.Assign(new TopicPartitionOffset(topic, 0, Offset.Beginning));

@@ -1,10 +1,4 @@
-using System.Diagnostics;
 using System.Globalization;
-using LogCluster.Core.Wire;
-using LogCluster.Networking;
-using LogCluster.Networking.Tcp;
-using LogCluster.Protocol;
-using LogCluster.Records;
 
 namespace LogCluster.LoadGenerator.Flushes;
 
@@ -23,12 +17,8 @@ internal static class FlushSuite
     /// <summary>As many as a producer of Apache Kafka sends.</summary>
     private const int InFlight = 5;
     private const int RecordsPerBatch = 16;
-    private const int RecordBytes = 1_000;
-    private const short CreateTopicsVersion = 5;
-    private const short ProduceVersion = 7;
-    private const double BatchMegabytes = RecordsPerBatch * RecordBytes / 1e6;
+    private const double BatchMegabytes = RecordsPerBatch * BatchLoad.RecordBytes / 1e6;
     private static readonly TimeSpan RoundTime = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
     private static readonly int[] PartitionCounts = [1, 100, 1_000];
 
     /// <param name="args">The number of rounds.</param>
@@ -56,14 +46,14 @@ internal static class FlushSuite
         }
 
         foreach (var row in rows)
-            await CreateAsync(row);
+            await row.Load.CreateAsync(replicas: 1, row.Configs);
         // The first round warms up and creates files.
         for (var round = 0; round <= rounds; round++)
         {
             foreach (var row in rows)
             {
-                var (batches, latencies) = await LoadAsync(row, Connections, InFlight);
-                var single = await LoadAsync(row, connections: 1, inFlight: 1);
+                var (batches, latencies) = await row.Load.ProduceAsync(RecordsPerBatch, Connections, InFlight, RoundTime);
+                var single = await row.Load.ProduceAsync(RecordsPerBatch, connections: 1, inFlight: 1, RoundTime);
                 if (round > 0)
                     row.Add(batches * BatchMegabytes / RoundTime.TotalSeconds, latencies, single.Latencies);
             }
@@ -71,101 +61,6 @@ internal static class FlushSuite
 
         Print(rows);
         return 0;
-    }
-
-    private static Task<BrokerClient> ConnectAsync(FlushRow row) =>
-        BrokerClient.ConnectAsync(
-            new TcpNetwork(new TcpNetworkOptions()),
-            new PeerAddress("127.0.0.1", row.Broker.Port),
-            "bench",
-            TimeProvider.System,
-            Timeout
-        );
-
-    private static async Task CreateAsync(FlushRow row)
-    {
-        using var client = await ConnectAsync(row);
-        var request = new CreateTopicsRequest
-        {
-            TimeoutMs = (int)Timeout.TotalMilliseconds,
-            Topics =
-            [
-                new()
-                {
-                    Name = row.Topic,
-                    NumPartitions = row.Partitions,
-                    ReplicationFactor = 1,
-                    Configs =
-                    [
-                        .. row.Configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig
-                        {
-                            Name = config.Key,
-                            Value = config.Value,
-                        }),
-                    ],
-                },
-            ],
-        };
-        using var response = await client.SendAsync(request, CreateTopicsVersion, Timeout);
-        Check(response.Body.Topics[0].ErrorCode);
-    }
-
-    /// <summary>
-    /// Each connection sends batches to one partition after the other. Returns how many were acknowledged in the time of a round.
-    /// </summary>
-    private static async Task<(int Batches, Latencies Latencies)> LoadAsync(FlushRow row, int connections, int inFlight)
-    {
-        PageCache.Flush();
-        var latencies = new Latencies();
-        var clock = Stopwatch.StartNew();
-        var batches = await Task.WhenAll(
-            Enumerable
-                .Range(0, connections)
-                .Select(async first =>
-                {
-                    using var client = await ConnectAsync(row);
-                    var partition = first;
-                    var counts = await Task.WhenAll(
-                        Enumerable
-                            .Range(0, inFlight)
-                            .Select(async _ =>
-                            {
-                                var count = 0;
-                                for (; clock.Elapsed < RoundTime; count++)
-                                    await latencies.TimeAsync(() =>
-                                        ProduceAsync(client, row.Topic, Interlocked.Add(ref partition, connections) % row.Partitions)
-                                    );
-                                return count;
-                            })
-                    );
-                    return counts.Sum();
-                })
-        );
-        return (batches.Sum(), latencies);
-    }
-
-    private static async Task<bool> ProduceAsync(BrokerClient client, string topic, int partition)
-    {
-        using var batch = new RecordBatchBuilder();
-        for (var i = 0; i < RecordsPerBatch; i++)
-            batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), NullableBytes.Null, Value);
-        var request = new ProduceRequest
-        {
-            Acks = -1,
-            TimeoutMs = (int)Timeout.TotalMilliseconds,
-            TopicData = [new() { Name = topic, PartitionData = [new() { Index = partition, Records = new RecordData(batch.Build()) }] }],
-        };
-        using var response = await client.SendAsync(request, ProduceVersion, Timeout);
-        Check(response.Body.Responses[0].PartitionResponses[0].ErrorCode);
-        return true;
-    }
-
-    private static readonly byte[] Value = Payload.Of(RecordBytes)[0];
-
-    private static void Check(Core.ErrorCode error)
-    {
-        if (error != Core.ErrorCode.None)
-            throw new InvalidOperationException($"the broker returned {error}");
     }
 
     private static void Print(List<FlushRow> rows)
@@ -205,7 +100,7 @@ internal sealed class FlushRow(Broker broker, string policy, int partitions, par
 
     public (string Key, string Value)[] Configs => configs;
 
-    public string Topic => $"{policy.Split('.')[0]}-{partitions}";
+    public BatchLoad Load => new(broker.Port, $"{policy.Split('.')[0]}-{partitions}", partitions);
 
     public double Megabytes => MedianOf(_megabytes);
 

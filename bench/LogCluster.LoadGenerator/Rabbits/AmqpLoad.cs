@@ -41,7 +41,7 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
     {
         using var client = await brokers.ConnectAsync(0);
         using var server = await brokers.ConnectAsync(1);
-        var (requests, replies) = (NewName(), NewName());
+        var (requests, replies) = (AmqpShape.NewName(), AmqpShape.NewName());
         await server.DeclareAsync(requests, isDurable ? type : null);
         await server.ConsumeAsync(requests, Window);
         await client.DeclareAsync(replies, type: null);
@@ -119,7 +119,7 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
 
     private async Task<Pair> OpenAsync(int declaringNode, int publishingNode, int consumingNode)
     {
-        var pair = new Pair(NewName(), await brokers.ConnectAsync(publishingNode), await brokers.ConnectAsync(consumingNode));
+        var pair = new Pair(AmqpShape.NewName(), await brokers.ConnectAsync(publishingNode), await brokers.ConnectAsync(consumingNode));
         using (var declaring = await brokers.ConnectAsync(declaringNode))
             await declaring.DeclareAsync(pair.Queue, type);
         pair.Consumer.OnDelivery = delivery =>
@@ -134,8 +134,6 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
         await pair.Consumer.ConsumeAsync(pair.Queue, Window);
         return pair;
     }
-
-    private static string NewName() => $"queue-{Random.Shared.Next():x8}";
 
     private sealed record Pair(string Queue, AmqpSocket Publisher, AmqpSocket Consumer) : IDisposable
     {

@@ -8,13 +8,14 @@ namespace LogCluster.Harness.Clients;
 
 /// <summary>
 /// An AMQP connection with one channel, for loads at which a stock client would cost more than the broker. It sends and reads only while
-/// its caller awaits it. A body fits one frame, and begins with a number. Calls throw <see cref="IOException"/> when the connection or the
+/// its caller awaits it. A body begins with a number. Calls throw <see cref="IOException"/> when the connection or the
 /// channel ends, and <see cref="TimeoutException"/> when the broker stays silent. Not thread-safe.
 /// </summary>
 public sealed class AmqpSocket : IDisposable
 {
     private const int HeaderBytes = 7;
     private const int InputBytesMax = 256 << 10;
+    private const int PayloadBytesMax = (128 << 10) - HeaderBytes - 1;
     private const byte MethodFrame = 1;
     private const byte HeaderFrame = 2;
     private const byte BodyFrame = 3;
@@ -28,6 +29,7 @@ public sealed class AmqpSocket : IDisposable
     private int _inputBytes;
     private byte[]? _response;
     private AmqpDelivery _delivery;
+    private (long Bytes, long MissingBytes) _body;
 
     private AmqpSocket(Socket socket) => _stream = new(socket, ownsSocket: true);
 
@@ -65,21 +67,22 @@ public sealed class AmqpSocket : IDisposable
         }
     }
 
-    /// <summary>The frames of a persistent message for <see cref="Publish"/>, with a body of at least eight bytes.</summary>
+    /// <summary>The frames of a message for <see cref="Publish"/>, with a body of at least eight bytes.</summary>
     public static AmqpTemplate Template(
         string queue,
         int bodyBytes,
         string exchange = "",
         int? delayMs = null,
         byte? priority = null,
-        int? ttlMs = null
+        int? ttlMs = null,
+        bool isTransient = false
     )
     {
         byte[] headers = [.. Short("x-delay"), (byte)'I', .. Int(delayMs ?? 0)];
         (int Flag, byte[] Bytes)[] properties =
         [
             (0x20, delayMs is null ? [] : [.. Int(headers.Length), .. headers]),
-            (0x10, [2]),
+            (0x10, isTransient ? [1] : [2]),
             (0x08, priority is null ? [] : [priority.Value]),
             (0x01, ttlMs is null ? [] : Short($"{ttlMs}")),
         ];
@@ -88,7 +91,8 @@ public sealed class AmqpSocket : IDisposable
         WriteFrame(frames, MethodFrame, [.. Int((int)Method.Publish), 0, 0, .. Short(exchange), .. Short(queue), 0]);
         WriteFrame(frames, HeaderFrame, [0, 60, 0, 0, .. Int(0), .. Int(bodyBytes), flags, 0, .. properties.SelectMany(one => one.Bytes)]);
         var numberAt = frames.WrittenCount + HeaderBytes;
-        WriteFrame(frames, BodyFrame, new byte[bodyBytes]);
+        for (var left = bodyBytes; left > 0; left -= PayloadBytesMax)
+            WriteFrame(frames, BodyFrame, new byte[Math.Min(left, PayloadBytesMax)]);
         return new(frames.WrittenSpan.ToArray(), numberAt);
     }
 
@@ -102,6 +106,9 @@ public sealed class AmqpSocket : IDisposable
         var response = await CallAsync(Method.Declare, [0, 0, .. Short(queue), flags, .. Int(table.Length), .. table]);
         return (ReadInt32BigEndian(response.AsSpan(^8)), ReadInt32BigEndian(response.AsSpan(^4)));
     }
+
+    public Task BindAsync(string queue, string exchange, string key) =>
+        CallAsync(Method.Bind, [0, 0, .. Short(queue), .. Short(exchange), .. Short(key), 0, .. Long("")]);
 
     public Task DeleteAsync(string queue) => CallAsync(Method.Delete, [0, 0, .. Short(queue), 0]);
 
@@ -165,8 +172,10 @@ public sealed class AmqpSocket : IDisposable
         {
             if (rest[0] == MethodFrame)
                 Handle((Method)ReadInt32BigEndian(rest[HeaderBytes..]), rest[(HeaderBytes + sizeof(int))..end]);
+            else if (rest[0] == HeaderFrame)
+                _body.Bytes = _body.MissingBytes = ReadInt64BigEndian(rest[(HeaderBytes + sizeof(int))..]);
             else if (rest[0] == BodyFrame)
-                OnDelivery?.Invoke(_delivery with { Number = ReadInt64BigEndian(rest[HeaderBytes..]) });
+                ReadBody(rest[HeaderBytes..end]);
             rest = rest[(end + 1)..];
         }
 
@@ -175,6 +184,15 @@ public sealed class AmqpSocket : IDisposable
     }
 
     public void Dispose() => _stream.Dispose();
+
+    private void ReadBody(ReadOnlySpan<byte> piece)
+    {
+        if (_body.MissingBytes == _body.Bytes)
+            _delivery = _delivery with { Number = ReadInt64BigEndian(piece) };
+        _body.MissingBytes -= piece.Length;
+        if (_body.MissingBytes == 0)
+            OnDelivery?.Invoke(_delivery);
+    }
 
     private void Handle(Method method, ReadOnlySpan<byte> fields)
     {
@@ -246,6 +264,7 @@ public sealed class AmqpSocket : IDisposable
         OpenChannel = 0x14_000A,
         CloseChannel = 0x14_0028,
         Declare = 0x32_000A,
+        Bind = 0x32_0014,
         Delete = 0x32_0028,
         Qos = 0x3C_000A,
         Consume = 0x3C_0014,
