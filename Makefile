@@ -88,8 +88,8 @@ run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --
 cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from PORT=9092 and data in DIR=./data/cluster; ARGS="--set ..."
 	@exec $(SERVER) dev --nodes $(N) --port $(PORT) --dir $(DIR) $(ARGS)
 
-quickstart: ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record
-	@exec src/packaging/quickstart dev --port $(PORT) $(ARGS)
+quickstart: ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record; N=3 starts three
+	@exec src/packaging/quickstart dev --port $(PORT) $(if $(filter command,$(origin N)),--nodes $(N)) $(ARGS)
 
 dist: setup-dist multi-call ## packs both programs for installation, in artifacts/dist, and tries the packages
 	@rm -rf artifacts/dist
