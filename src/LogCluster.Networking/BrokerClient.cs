@@ -139,6 +139,9 @@ public sealed class BrokerClient : IDisposable
         return pending?.Task;
     }
 
+    /// <inheritdoc cref="IFrameChannel.Overdraw"/>
+    public void Overdraw(bool isAllowed) => _channel.Overdraw(isAllowed);
+
     private ITimer BreakAfter(TimeSpan timeout, ApiKey key) =>
         _time.CreateTimer(
             _ => Break(new IOException($"{Remote} did not respond to {key} within {timeout.TotalMilliseconds} ms.")),

@@ -193,7 +193,7 @@ public sealed partial class Connection : IDisposable
     /// <summary>From the next request on, the connection belongs to this client, and its memory counts in that user's shares.</summary>
     internal void Forward(ForwardedClient client, MemoryBudget requests)
     {
-        (Forwarded, IsDismissed) = (client, true);
+        (Forwarded, IsDismissed, MayUseReservation) = (client, true, null);
         _requestShare = requests.ShareOf(client.Caller.Principal);
         _responseBudget = _responseShare = _limits.ResponseBudget.ShareOf(client.Caller.Principal);
         _channel.UseReceiveBudget(_requestShare);

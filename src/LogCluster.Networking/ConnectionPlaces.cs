@@ -79,13 +79,15 @@ internal sealed class ConnectionPlaces
             UncountAddress(connection);
     }
 
-    /// <summary>The connection keeps its place, but no longer counts for its address. Call it at most once.</summary>
-    public void OnForwarded(Connection connection)
+    /// <summary>The connection leaves its place, and counts only as a socket. False if there is none left.</summary>
+    public bool TryForward(Connection connection, ConnectionLimits limits)
     {
-        if (!_ordinary.Contains(connection))
-            return;
+        if (!_ordinary.Contains(connection) && !(_reserved.Contains(connection) && HasSocket(limits)))
+            return false;
+        Remove(connection);
+        _ordinary.Add(connection);
         _forwarded.Add(connection);
-        UncountAddress(connection);
+        return true;
     }
 
     private void UncountAddress(Connection connection)

@@ -109,7 +109,12 @@ public sealed partial class ConnectionServer(
     {
         connection.Forward(client, requests);
         lock (_lock)
-            _places.OnForwarded(connection);
+        {
+            if (_places.TryForward(connection, _limits))
+                return;
+        }
+
+        connection.Dismiss();
     }
 
     /// <summary>Starts to listen; returns the actual address.</summary>

@@ -74,6 +74,11 @@ public interface IFrameChannel : IDisposable
     void Restrict(FrameRestriction? restriction) { }
 
     /// <summary>
+    /// While this is on, frames take their memory even beyond the budget, also one that waits for it now. From any thread.
+    /// </summary>
+    void Overdraw(bool isAllowed) { }
+
+    /// <summary>
     /// Reads a <see cref="ProxyHeader"/> before TLS and frames, whose client becomes <see cref="Remote"/>. Throws
     /// <see cref="IOException"/>.
     /// </summary>

@@ -25,9 +25,9 @@ public sealed class MachineDefaultsTests
     [InlineData("DOTNET_GCgen0size=800000", "800000")]
     public async Task A_large_node_starts_again_for_its_collector_and_keeps_its_process_and_arguments(string variable, string youngBytes)
     {
-        using var directory = new TemporaryDirectory();
+        var directory = Directory.CreateTempSubdirectory("logcluster-large-").FullName;
         string[] machine = ["env", "--unset=DOTNET_GCgen0size", "DOTNET_PROCESSOR_COUNT=16", "DOTNET_GCHeapHardLimit=80000000", variable];
-        var settings = NodeProcess.Set([$"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()}", $"log.dirs={directory.Path}/café data"]);
+        var settings = NodeProcess.Set([$"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()}", $"log.dirs={directory}/café data"]);
         using var node = new NodeProcess([.. machine, Executables.Server, .. settings]);
         await node.ReadyAsync();
 
@@ -36,7 +36,8 @@ public sealed class MachineDefaultsTests
             (await File.ReadAllTextAsync($"/proc/{node.Id}/environ")).Split('\0'),
             StringComparer.Ordinal
         );
-        Assert.True(Directory.Exists($"{directory.Path}/café data"));
+        Assert.True(Directory.Exists($"{directory}/café data"));
         Assert.Equal(0, await node.StopAsync());
+        Directory.Delete(directory, recursive: true);
     }
 }

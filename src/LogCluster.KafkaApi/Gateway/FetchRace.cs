@@ -1,4 +1,3 @@
-using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
 
@@ -12,12 +11,6 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>The records of other brokers pass through memory, so one response has no more.</summary>
-    private const int ResponseBytesMax = 16 << 20;
-
-    /// <summary>A fetch asks for only this part of its user's free memory, because others ask at the same time.</summary>
-    private const int RoomParts = 8;
-
     /// <summary>A fetch that cannot wait as it should still pauses, or its client would spin.</summary>
     private const int PauseMs = 100;
 
@@ -28,15 +21,6 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     private readonly CancellationTokenSource _hurry = call.Context.Relay.Hurry!;
 
     private TimeProvider Time => call.Node.Time;
-
-    private MemoryBudget Budget => call.Node.Runtime.Budgets.GatewayParts.ShareOf(call.Context.Caller.Principal);
-
-    /// <summary>Lowers the client's limit of bytes to what its quota and the memory allow.</summary>
-    public int LimitBytes(int wantedBytes)
-    {
-        var roomBytes = Math.Min(ResponseBytesMax, Math.Min(Budget.FreeBytes, call.Context.Connection.ResponseRoomBytes) / RoomParts);
-        return Math.Clamp(wantedBytes, 0, Math.Min((int)roomBytes, call.Node.Quotas.FetchBytesMax(call.Payer)));
-    }
 
     /// <summary>Sets the responses of the parts. It fails only if this node's own part does.</summary>
     /// <param name="endsWait">Whether the client should get this response at once.</param>
@@ -56,6 +40,7 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
             .Select(part => (Part: part, Response: RunAsync(part, endsWait)))
             .ToList();
         call.Context.ReleaseRequest();
+        call.EnsureProgress(parts);
         runs.ForEach(run => _ = SignalAfterAsync(run.Response));
         using var wake = _hurry.Token.Register(Signal);
         await UntilAsync(() => _hurry.IsCancellationRequested || runs.TrueForAll(run => run.Response.IsCompleted), wait);
@@ -87,22 +72,15 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     {
         var grace = TimeSpan.FromMilliseconds(GraceMs);
         await UntilAsync(() => response.IsCompleted, grace + (2 * link.FetchDelay) - Time.GetElapsedTime(hurriedAt));
-        var measured = MeasureAsync();
-        if (mayDropLate && !response.IsCompleted)
-        {
-            link.LateFetch = measured;
-            return false;
-        }
 
-        while (!response.IsCompleted)
-        {
+        // A response that waits for memory is not late.
+        while (!response.IsCompleted && call.Budget.IsExhausted)
             await UntilAsync(() => response.IsCompleted, grace);
-            // Fetches that each hold some responses, and wait for memory for the others, would wait for each other.
-            if (!response.IsCompleted && Budget.IsExhausted)
-                link.Dispose();
-        }
-
-        return true;
+        var measured = MeasureAsync();
+        if (!mayDropLate || response.IsCompleted)
+            return true;
+        link.LateFetch = measured;
+        return false;
 
         async Task MeasureAsync()
         {

@@ -35,7 +35,7 @@ internal static class FetchRoute
         // Clients rotate their partitions too, and two rotations could cancel each other.
         var parts = call.Gateway.Rotate(call.Split(topics.OrderBy(one => one.Broker), (part, own) => part.Topics = own));
         var race = new FetchRace<FetchRequest, FetchResponse>(call);
-        var bytesMax = race.LimitBytes(request.MaxBytes);
+        var bytesMax = call.LimitBytes(request.MaxBytes);
         foreach (var part in parts)
         {
             part.Request.MaxBytes = bytesMax / parts.Count;

@@ -49,9 +49,12 @@ internal sealed class ForwardedConnection(GatewayNode node, Connection connectio
         return client.IsSplit ? _turn.Start(frame, usage) : node.Table.Start(frame, connection, client.Caller, usage);
     }
 
+    public static bool MayForward(GatewayNode node, Connection connection) =>
+        connection.Listener == node.Settings.InterBrokerListener && !connection.NeedsLogin && IsNode(node, connection);
+
     private static ErrorCode Accept(GatewayNode node, Connection connection, ApiVersionsRequest.ForwardedClient named)
     {
-        if (connection.Listener != node.Settings.InterBrokerListener || connection.NeedsLogin || !IsNode(node, connection))
+        if (!MayForward(node, connection))
             return ErrorCode.ClusterAuthorizationFailed;
         if ((named.ClusterId, named.NodeId) != (node.ClusterId, node.Self.Value))
             return ErrorCode.RebootstrapRequired;

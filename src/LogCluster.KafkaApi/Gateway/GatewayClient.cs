@@ -94,6 +94,10 @@ internal sealed class GatewayClient : IRequestRouter
     {
         if (broker == Node.Self || _connection.NeedsLogin || TRequest.Key is ApiKey.SaslHandshake or ApiKey.SaslAuthenticate)
             return await call.ServeHereAsync(call.Request);
+        if (call.Request is FetchRequest fetch)
+            fetch.MaxBytes = call.LimitBytes(fetch.MaxBytes);
+        else if (call.Request is ShareFetchRequest shareFetch)
+            shareFetch.MaxBytes = call.LimitBytes(shareFetch.MaxBytes);
         var link = Links.To(broker);
         var part = new Part<TRequest, TResponse>(link, call.Request);
         await call.SendAsync([part]);

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
@@ -27,8 +28,13 @@ public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
 
     public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection) => _table.Peek(frame, connection);
 
+    /// <summary>The greeting of a gateway counts too, because all its links come from one address.</summary>
     public bool IsFromNode(PooledBuffer frame, Connection connection) =>
-        !node.Settings.Gateway.Includes(connection.Listener) && _table.IsFromNode(frame, connection);
+        !node.Settings.Gateway.Includes(connection.Listener)
+        && (
+            _table.IsFromNode(frame, connection)
+            || (ReadApiVersions(frame) is { Request.Forwards: not null } && ForwardedConnection.MayForward(node, connection))
+        );
 
     public bool PrecedesLogin(PooledBuffer frame) => _table.PrecedesLogin(frame);
 
@@ -82,11 +88,16 @@ public sealed record GatewayNode(
     FencingGate Gate
 )
 {
+    /// <summary>Users share these few, which bounds the memory beyond the budget.</summary>
+    private readonly AsyncLock[] _overdraftTurns = [new(), new(), new(), new()];
+
     internal NodeId Self => Settings.Self;
 
     internal TimeProvider Time => Runtime.Time;
 
     internal ILogger Log => Runtime.Logging.Of(LogArea.Network);
+
+    internal AsyncLock OverdraftTurnOf(Principal user) => _overdraftTurns[KeyPartitioner.PartitionOf(user.Name, _overdraftTurns.Length)];
 
     internal void Report(Exception failure) => Runtime.Failures.Report(FailureDomain.Request, "through the gateway", failure);
 }

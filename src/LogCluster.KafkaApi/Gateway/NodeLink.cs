@@ -27,6 +27,11 @@ internal sealed partial class NodeLink : IDisposable
     private readonly TaskCompletionSource<BrokerClient?> _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile BrokerClient? _connection;
 
+    /// <summary>Guards the next two. The response to the greeting may have to overdraw, too.</summary>
+    private readonly Lock _overdrafts = new();
+    private BrokerClient? _dialled;
+    private bool _mayOverdraw;
+
     /// <param name="client">Null makes a link that is broken from its start.</param>
     public NodeLink(GatewayNode node, NodeId broker, ForwardedClient? client)
     {
@@ -106,6 +111,16 @@ internal sealed partial class NodeLink : IDisposable
         Dispose();
     }
 
+    /// <inheritdoc cref="IFrameChannel.Overdraw"/>
+    public void Overdraw(bool isAllowed)
+    {
+        lock (_overdrafts)
+        {
+            _mayOverdraw = isAllowed;
+            _dialled?.Overdraw(isAllowed);
+        }
+    }
+
     public void Dispose() => _ended.Cancel();
 
     private async Task SignalAsync(ApiVersionsRequest signal) =>
@@ -139,9 +154,11 @@ internal sealed partial class NodeLink : IDisposable
     {
         var runtime = _node.Runtime;
         var dialer = runtime.ToBrokersWithin(runtime.Budgets.GatewayParts.ShareOf(client.Caller.Principal));
-        // This id is none of a node: links must not take the places that are reserved for replication.
+        // This id is none of a node, so the link gets none of the memory that is reserved for replication.
         using var connection = await BrokerClient.ConnectAsync(dialer, address, "gateway", _node.Time, ConnectTimeMax, _ended.Token);
         using var end = _ended.Token.Register(connection.Dispose);
+        lock (_overdrafts)
+            (_dialled = connection).Overdraw(_mayOverdraw);
         var greeting = NodeSoftware.NewRequest();
         greeting.Forwards = new()
         {

@@ -40,7 +40,7 @@ internal static class ShareRoutes
         var legs = Plan(call, session, named);
         var sent = legs.FindAll(leg => leg.WasOpen || request.ShareSessionEpoch != ShareSessions.CloseEpoch);
         var race = new FetchRace<ShareFetchRequest, ShareFetchResponse>(call);
-        var waitMs = DivideLimits(call, sent, race.LimitBytes(request.MaxBytes));
+        var waitMs = DivideLimits(call, sent, call.LimitBytes(request.MaxBytes));
         await race.RunAsync(
             sent.ConvertAll(leg => leg.Part),
             waitMs,

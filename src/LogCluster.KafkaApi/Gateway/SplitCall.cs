@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
@@ -23,7 +24,21 @@ internal sealed class SplitCall<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
+    /// <summary>The records of other brokers pass through memory, so one response has no more.</summary>
+    private const int ResponseBytesMax = 16 << 20;
+
+    /// <summary>A fetch asks for only this part of its user's free memory, because others ask at the same time.</summary>
+    private const int RoomParts = 8;
+
+    private const int ShortageCheckMs = 100;
+
+    /// <summary>A call that waits for a slow broker then lets the next one exceed the budget.</summary>
+    private const int OverdraftMsMax = 5_000;
+
     private readonly List<Task<BrokerResponse<TResponse>?>> _responses = [];
+
+    /// <summary>Closes with the disposal; null unless something waits for that.</summary>
+    private OffsetMonitor? _end;
 
     public GatewayClient Gateway => gateway;
 
@@ -37,6 +52,16 @@ internal sealed class SplitCall<TRequest, TResponse>(
 
     /// <summary>The client as the quotas for the whole request see it.</summary>
     public Client Payer => context.Client with { IsPaid = false };
+
+    /// <summary>The memory for the responses of other brokers.</summary>
+    public MemoryBudget Budget => Node.Runtime.Budgets.GatewayParts.ShareOf(Context.Caller.Principal);
+
+    /// <summary>Lowers the client's limit of bytes to what its quota and the memory allow.</summary>
+    public int LimitBytes(int wantedBytes)
+    {
+        var roomBytes = Math.Min(ResponseBytesMax, Math.Min(Budget.FreeBytes, Context.Connection.ResponseRoomBytes) / RoomParts);
+        return Math.Clamp(wantedBytes, 0, Math.Min((int)roomBytes, Node.Quotas.FetchBytesMax(Payer)));
+    }
 
     public TopicImage? FindTopic(string name, Uuid id) => id.IsZero ? Image.FindTopic(name) : Image.FindTopic(id);
 
@@ -90,6 +115,41 @@ internal sealed class SplitCall<TRequest, TResponse>(
         async Task<BrokerResponse<TResponse>?> ResponseAsync() => await await sending;
     }
 
+    /// <summary>
+    /// Calls that each hold one response, and wait for memory for the next, would wait for each other. So of those that hold one, one call of
+    /// each user at a time may exceed the budget. Call it when all parts have been forwarded.
+    /// </summary>
+    public void EnsureProgress(List<Part<TRequest, TResponse>> parts)
+    {
+        if (_responses.Count < 2 || request is ProduceRequest)
+            return;
+        var (budget, turns, isWatching) = (Budget, Node.OverdraftTurnOf(context.Caller.Principal), false);
+        _end = new(Node.Time);
+        _responses.ForEach(response => WatchAfterAsync(response).OnFailure(Node.Report));
+
+        async Task WatchAfterAsync(Task response)
+        {
+            await response;
+            if (Interlocked.Exchange(ref isWatching, true))
+                return;
+            do
+            {
+                if (budget.IsExhausted)
+                    await OverdrawInTurnAsync();
+            } while (await _end.WaitForAsync(1, TimeSpan.FromMilliseconds(ShortageCheckMs)) == WaitOutcome.TimedOut);
+        }
+
+        async Task OverdrawInTurnAsync()
+        {
+            using var turn = await turns.AcquireAsync();
+            if (_end.IsClosed)
+                return;
+            parts.ForEach(part => part.Link?.Overdraw(true));
+            await _end.WaitForAsync(1, TimeSpan.FromMilliseconds(OverdraftMsMax));
+            parts.ForEach(part => part.Link?.Overdraw(false));
+        }
+    }
+
     /// <summary>Runs the parts side by side, and sets their responses. The next request may start when all have left.</summary>
     public async Task SendAsync(List<Part<TRequest, TResponse>> parts)
     {
@@ -101,7 +161,9 @@ internal sealed class SplitCall<TRequest, TResponse>(
         try
         {
             // The other parts go first, because the handler gives back the frame into which they point.
-            responses = await others.Select(ForwardAsync).InOrderAsync();
+            var sending = others.ConvertAll(ForwardAsync);
+            EnsureProgress(parts);
+            responses = await sending.InOrderAsync();
             if (own is null)
                 context.ReleaseRequest();
             else
@@ -132,6 +194,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
 
     public void Dispose()
     {
+        _end?.Close();
         foreach (var response in _responses)
             DropAsync(response).OnFailure(Node.Report);
 

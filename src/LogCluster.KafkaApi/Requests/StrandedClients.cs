@@ -83,8 +83,10 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
             if (isStranded && !absence.IsReported)
                 LogClientStranded(client.Host, given, absence.Listener);
             _absent[client] = absence with { Requests = absence.Requests + 1, LastAt = time.GetTimestamp(), IsReported = isStranded };
-            if (_absent.Count > ClientsMax)
-                _absent.TryRemove(_absent.MinBy(one => one.Value.LastAt));
+
+            // If many clients pushed each other out, none would stay long enough to be reported.
+            if (_absent.Count > ClientsMax && _absent.MinBy(one => one.Value.LastAt) is var oldest)
+                _absent.TryRemove(time.GetElapsedTime(oldest.Value.LastAt) > AbsenceMin ? oldest.Key : client, out _);
             _expectsAny = true;
         }
     }

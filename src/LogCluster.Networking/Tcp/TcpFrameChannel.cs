@@ -27,6 +27,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private readonly TcpNetworkOptions _options;
 
     private readonly CancellationTokenSource _closing = new();
+
+    /// <summary>Cancelled while frames may exceed the budget.</summary>
+    private volatile CancellationTokenSource _overdraft = new();
     private Framing _framing = Framing.Kafka;
     private byte[] _header = new byte[Framing.Kafka.HeaderBytes];
     private volatile MemoryBudget? _receiveBudget;
@@ -70,6 +73,14 @@ internal sealed class TcpFrameChannel : IFrameChannel
     public PeerCertificate? Certificate { get; private set; }
 
     public void Restrict(FrameRestriction? restriction) => _restriction = restriction;
+
+    public void Overdraw(bool isAllowed)
+    {
+        if (isAllowed)
+            _overdraft.Cancel();
+        else if (_overdraft.IsCancellationRequested)
+            _overdraft = new();
+    }
 
     public async Task ReceiveProxyHeaderAsync()
     {
@@ -194,7 +205,12 @@ internal sealed class TcpFrameChannel : IFrameChannel
         _isWaitingForMemory = true;
         try
         {
-            await budget.AcquireAsync(size, heldBytes, _closing.Token);
+            using var end = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token, _overdraft.Token);
+            await budget.AcquireAsync(size, heldBytes, end.Token);
+        }
+        catch (OperationCanceledException) when (!_closing.IsCancellationRequested)
+        {
+            budget.Charge(size);
         }
         catch (OperationCanceledException e)
         {

@@ -79,6 +79,8 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
         public void UseReceiveBudget(MemoryBudget budget) => channel.UseReceiveBudget(budget);
 
+        public void Overdraw(bool isAllowed) => channel.Overdraw(isAllowed);
+
         public void Restrict(FrameRestriction? restriction) => channel.Restrict(restriction);
 
         public Task SecureAsync(TlsHandshake handshake) => channel.SecureAsync(handshake);

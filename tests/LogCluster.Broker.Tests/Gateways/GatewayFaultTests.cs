@@ -149,6 +149,18 @@ public sealed class GatewayFaultTests
         );
 
     [Fact]
+    public void A_burst_of_links_passes_the_limit_for_the_address_of_the_gateway() =>
+        Run(
+            async (cluster, _) =>
+            {
+                var clients = await Task.WhenAll(Enumerable.Range(0, 30).Select(_ => cluster.ConnectGatewayAsync()));
+                var responses = await Task.WhenAll(clients.Select(client => client.CallAsync(FetchAll(), 12)));
+                Assert.All(responses, response => Assert.Equal(["", "", ""], response.Outcomes()));
+            },
+            ("max.connections.per.ip.overrides", "node1:4")
+        );
+
+    [Fact]
     public void A_refused_batch_without_acknowledgement_costs_no_later_one() =>
         Run(
             async (cluster, client) =>

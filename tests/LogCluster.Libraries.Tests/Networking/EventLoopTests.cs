@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Networking.Tcp;
 
@@ -215,6 +216,27 @@ public sealed class EventLoopTests
         using var client = await server.ConnectSocketAsync();
         await client.SendAsync(new byte[] { 0, 0, 0, 1, 7, 0, 0, 0, 1, 0 });
         Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Wait.Patience));
+    }
+
+    [Fact]
+    public async Task A_response_that_waits_for_memory_arrives_when_it_may_overdraw()
+    {
+        var budget = new MemoryBudget("responses", 10_000);
+        budget.Charge(9_000);
+        await using var server = new TestServer();
+        using var known = await server.ConnectAsync();
+        using var channel = await _network.WithReceiveBudget(budget).ConnectAsync(known.Remote, CancellationToken.None);
+        for (var round = 0; round < 2; round++)
+        {
+            await channel.SendAsync(TestServer.FrameOf(new byte[200_000]));
+            var receiving = channel.ReceiveAsync().AsTask();
+            await Wait.UntilAsync(() => budget.IsExhausted);
+
+            channel.Overdraw(true);
+            using (await receiving.WaitAsync(Wait.Patience))
+                Assert.Equal(209_000, budget.UsedBytes);
+            channel.Overdraw(false);
+        }
     }
 
     [Fact]
