@@ -154,5 +154,5 @@ public sealed class BrokerConnection : IDisposable
 
     public void Dispose() => _client.Dispose();
 
-    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.9.0" };
+    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.10.0" };
 }
