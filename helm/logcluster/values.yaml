@@ -45,7 +45,7 @@ listeners:
   - {name: internal, port: 9092, type: internal}
 
 portForward:
-  # The port of a gateway on each pod's loopback, for kubectl port-forward. It has the TLS and the logins of the first internal listener. 0 turns it off, which the image of 0.9.0 needs.
+  # The port of a gateway on each pod's loopback, for kubectl port-forward. It has the TLS and the logins of the first internal listener. 0 turns it off. So does an image.tag of 0.9, which has no gateway.
   port: 9192
 
 security:
