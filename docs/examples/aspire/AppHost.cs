@@ -1,5 +1,5 @@
 var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions { Args = args, DisableDashboard = true });
-var kafka = builder.AddLogCluster("kafka").WithTopic("orders", partitions: 6);
+var kafka = builder.AddLogCluster("kafka").WithTopic("orders", partitions: 6).WithSchemaRegistry();
 var rabbit = kafka.AddAmqp("rabbit");
 if (builder.Configuration["OIDC_ISSUER"] is { } issuer)
     kafka.WithConsoleLogin(issuer, clientId: "logcluster");
@@ -29,4 +29,5 @@ foreach (var name in new[] { shop, worker, monitor }.Select(program => program.R
 
 using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
 Console.WriteLine(await http.GetStringAsync($"{kafka.GetEndpoint("console").Url}/api/session"));
+Console.WriteLine(await http.GetStringAsync($"{kafka.GetEndpoint("schemas").Url}/config"));
 await app.StopAsync();

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Confluent.Kafka;
+using Confluent.SchemaRegistry;
 using LogCluster.Testing;
 using Microsoft.Extensions.Hosting;
 using RabbitMQ.Client;
@@ -100,6 +101,20 @@ public sealed class ShopTests(ITestOutputHelper output)
         await channel.BasicPublishAsync(exchange: "", routingKey: "parcels", "ship order 17"u8.ToArray());
 
         Assert.Equal("ship order 17", FirstValue(kafka, "parcels-queue"));
+    }
+
+    [Theory]
+    [InlineData(SchemaType.Avro, """{"type": "record", "name": "Order", "fields": [{"name": "item", "type": "string"}]}""")]
+    [InlineData(SchemaType.Json, """{"properties": {"item": {"type": "string"}}}""")]
+    [InlineData(SchemaType.Protobuf, """syntax = "proto3"; message Order { string item = 1; }""")]
+    public async Task The_registry_takes_the_schema_of_an_order(SchemaType type, string schema)
+    {
+        await using var kafka = await TestCluster.StartAsync(new() { UseSchemaRegistry = true }, output.WriteLine);
+        using var registry = new CachedSchemaRegistryClient(new SchemaRegistryConfig { Url = kafka.SchemaRegistryUrl });
+
+        var id = await registry.RegisterSchemaAsync("orders-value", new Schema(schema, type));
+
+        Assert.Equal(id, (await registry.GetLatestSchemaAsync("orders-value")).Id);
     }
 
     private static string? FirstValue(TestCluster kafka, string topic)
