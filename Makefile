@@ -131,8 +131,9 @@ release-test: ## runs release, image-test, packages-test and helm-test, with or 
 setup-helm:
 	@src/packaging/install helm
 
-helm-test: setup-test setup-helm multi-call ## installs the chart on a real Kubernetes, and breaks, rolls and scales it there; needs ../shared/peers/kubernetes
-	@previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous KUBERNETES_TESTS=yes NATIVE_PROGRAMS=$(PROGRAMS) \
+helm-test: setup-helm $(if $(KUBE_CONTEXT),setup-clients console,$(if $(KUBE_MINI),setup-test multi-call)) ## installs, breaks, rolls and scales the chart on a real Kubernetes; KUBE_CONTEXT=NAME KUBE_IMAGE=REPOSITORY:TAG
+	@$(if $(KUBE_CONTEXT)$(KUBE_MINI),,$(error Name a Kubernetes with KUBE_CONTEXT and KUBE_IMAGE; see CONTRIBUTING.md))
+	@$(if $(KUBE_CONTEXT),,previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous NATIVE_PROGRAMS=$(PROGRAMS)) KUBERNETES_TESTS=yes \
 	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=detailed' \
 	    --filter 'FullyQualifiedName~Interop.Kubernetes$(if $(ARGS),&($(ARGS)))'
 
@@ -182,7 +183,7 @@ chaos: setup-test server ## injects faults into three nodes under stock clients,
 	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(MISTAKE),LogCluster.MistakenNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
 	@CHAOS_MISTAKE=$(MISTAKE) chaos-tests/run $(if $(SCENARIO),--scenario $(SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(HOURS),--hours $(HOURS)) $(if $(KAFKA),--kafka yes)
 
-compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or ../shared/peers/kafka-4.4
+compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or tests/setup/fetch-kafka
 	@tests/setup/compare $(CONFIGURATION)
 
 .PHONY: compare-amqp
@@ -194,7 +195,7 @@ frameworks: server tests/frameworks/node_modules/.package-lock.json ## runs five
 	@src/packaging/install frameworks
 	@$(DOTNET) run -c $(CONFIGURATION) --project tests/frameworks -- $(ARGS)
 
-bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if there is KAFKA_HOME or ../shared/peers/kafka-4.4; see bench/RESULTS.md
+bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if the tests find it; see bench/RESULTS.md
 	@bench/run $(ARGS)
 
 $(CSHARPIER):

@@ -1,5 +1,5 @@
-# Runs make ci for each push, without the tests that need Apache Kafka. Each night it fetches Kafka, and runs make ci-long and
-# make release-test.
+# Runs make ci for each push, without the tests that need Apache Kafka or RabbitMQ. Each night it installs both, and runs the long tests,
+# the steps of a release, the comparisons and the frameworks. Then it tests the chart on kind, with the image of that night.
 name: ci
 on:
   push:
@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ${{ fromJSON(github.event_name == 'push' && '["ci"]' || '["ci-long", "release-test"]') }}
+        target: ${{ fromJSON(github.event_name == 'push' && '["ci"]' || '["ci-long", "release-test", "compare", "compare-amqp", "frameworks"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The set-up installs Debian's packages. The chaos tests need the right to create namespaces and to mount.
@@ -54,9 +54,11 @@ jobs:
       - name: Fetch Apache Kafka
         if: matrix.target != 'ci'
         run: |
-          present=$(tests/setup/fetch-kafka "$PRESENT_KAFKA")
-          former=$(tests/setup/fetch-kafka "$FORMER_KAFKA")
-          printf '%s\n' "KAFKA_HOME=$present" "FORMER_KAFKA_HOME=$former" >>"$GITHUB_ENV"
+          tests/setup/fetch-kafka "$PRESENT_KAFKA"
+          tests/setup/fetch-kafka "$FORMER_KAFKA"
+      - name: Install RabbitMQ, MinIO, Java and the clients
+        if: matrix.target != 'ci'
+        run: for tools in rabbitmq minio-server all; do src/packaging/install "$tools"; done
       - name: Test
         env:
           TARGET: ${{ matrix.target }}
@@ -71,3 +73,32 @@ jobs:
             artifacts/test-results
             artifacts/chaos/**/*.log
             artifacts/chaos/**/history.jsonl
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() && matrix.target == 'release-test' }}
+        with:
+          name: images
+          path: artifacts/image/*-image-amd64.tar.xz
+          retention-days: 1
+  chart:
+    needs: test
+    if: ${{ !cancelled() && github.event_name != 'push' }}
+    # Without a container, because kind needs the Docker of the machine. The runner has both.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@v5
+        with:
+          global-json-file: global.json
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/download-artifact@v4
+        with:
+          name: images
+          path: artifacts/image
+      - name: Install the same helm as the other jobs
+        run: micromamba create -y -q -p "$PWD/artifacts/helm" -c conda-forge kubernetes-helm kubernetes-client
+      - run: tests/setup/on-kind

@@ -70,6 +70,17 @@ public sealed class TidinessTests
         Assert.Equal(TopLevel, entries.Except(Repository.Ignored).Order(StringComparer.Ordinal));
     }
 
+    /// <summary>A stranger has only the clone. The pattern finds a path in one string, or as a list of its elements.</summary>
+    [Fact]
+    public void Only_the_entry_of_CI_names_the_folder_beside_the_clone()
+    {
+        var folder = AcrossLines(
+            """\.\.[/"',\s]+shared\b|\bshared(?:/|["'],\s*["'])(?:peers|reference|golden|design|cases)\b""",
+            RegexOptions.None
+        );
+        Assert.Equal([".ci/run"], Repository.Files.Where(file => folder.IsMatch(File.ReadAllText(file))).Select(Repository.Relative));
+    }
+
     /// <summary>An exception of such a method ends the process, whatever unit it belongs to.</summary>
     [Fact]
     public void No_async_method_is_without_a_task() =>

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using LogCluster.Core;
+using LogCluster.Harness.Processes;
 using LogCluster.Storage.Compaction;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;
@@ -12,7 +13,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
         .CreateDirectory(Path.Combine(Directory.CreateTempSubdirectory("logcluster-kafka-").FullName, "t-0"))
         .FullName;
 
-    [KafkaFact]
+    [KafkaToolsFact]
     [Trait("Category", "Slow")]
     public async Task Kafka_accepts_a_log_that_rolled_and_was_truncated()
     {
@@ -20,7 +21,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
         await CheckAsync();
     }
 
-    [KafkaFact]
+    [KafkaToolsFact]
     [Trait("Category", "Slow")]
     public async Task Kafka_accepts_a_compacted_log()
     {
@@ -39,7 +40,7 @@ public sealed class KafkaReadsOurFilesTests : IDisposable
         Assert.True(files.Count > 15);
 
         using var process = Process.Start(
-            new ProcessStartInfo(KafkaFactAttribute.Script!, ["dump-log", "--deep-iteration", "--files", string.Join(',', files)])
+            new ProcessStartInfo(KafkaTools.Script, ["dump-log", "--deep-iteration", "--files", string.Join(',', files)])
             {
                 RedirectStandardOutput = true,
                 RedirectStandardError = true,

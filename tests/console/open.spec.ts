@@ -1,7 +1,8 @@
 import { expect } from "@playwright/test";
 import { connect as connectAmqp } from "amqplib";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CompressionTypes } from "kafkajs";
@@ -110,8 +111,8 @@ test("it does not lend the certificate of its node", async () => {
 });
 
 test("logctl console serves Apache Kafka, to the holder of its token", async ({ page, request }) => {
-  const script = `${process.env.KAFKA_HOME ?? "../../../shared/peers/kafka-4.4"}/cluster`;
-  test.skip(!existsSync(script), "It needs Apache Kafka in KAFKA_HOME or ../shared.");
+  test.skip(spawnSync("../setup/kafka/home").status !== 0, "It needs Apache Kafka: set KAFKA_HOME.");
+  const script = "../setup/kafka/cluster";
   const kafka = (verb: string) => run(script, [verb, cluster.directory], { env: { ...process.env, PORT: "7092" } });
   try {
     await kafka("start");

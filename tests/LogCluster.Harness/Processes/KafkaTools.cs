@@ -1,9 +1,8 @@
+using System.Diagnostics;
+
 namespace LogCluster.Harness.Processes;
 
-/// <summary>
-/// Apache Kafka's own programs: in a distribution below KAFKA_HOME (bin/kafka-topics.sh), or through a script that takes the program's name
-/// (../shared/peers/kafka-4.4/kafka topics).
-/// </summary>
+/// <summary>Apache Kafka's own programs, from KAFKA_HOME or from the download of <c>tests/setup/fetch-kafka</c>.</summary>
 public static class KafkaTools
 {
     /// <summary>
@@ -15,42 +14,40 @@ public static class KafkaTools
 
     private static string Classes => Path.Combine(Repository.Root, "artifacts/kafka-4.4-classes.jsa");
 
-    private static readonly string? Home = Environment.GetEnvironmentVariable("KAFKA_HOME");
-    private static readonly string[] Scripts =
-    [
-        Path.Combine(Home ?? "/nowhere", "kafka"),
-        Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kafka-4.4/kafka")),
-    ];
+    /// <summary>The directory of the scripts <c>kafka</c> and <c>cluster</c>.</summary>
+    public static string Scripts => Path.Combine(Repository.Root, "tests/setup/kafka");
+
+    /// <summary>Runs the program that its first argument names.</summary>
+    public static string Script => Path.Combine(Scripts, "kafka");
+
+    /// <summary>The directory of the jars; null if Kafka was not found.</summary>
+    public static string? Libraries { get; } = FindHome() is { } home ? Path.Combine(home, "libs") : null;
 
     /// <summary>The reason why the programs cannot run; null if they can.</summary>
     public static string? Missing { get; } =
         !OnPath("java") ? "java was not found."
-        : Find("console-consumer") is null ? "Apache Kafka's programs were not found: set KAFKA_HOME."
+        : Libraries is null ? "Apache Kafka was not found: set KAFKA_HOME, or run tests/setup/fetch-kafka."
         : null;
 
-    public static Tool Run(string program, params string[] args)
-    {
-        var (file, first) = Find(program)!.Value;
-        return new Tool(file, [.. first, .. args]);
-    }
+    public static Tool Run(string program, params string[] args) => new(Script, [program, .. args]);
 
     /// <summary>The command that runs a program of a node, <c>server</c> or <c>storage</c>, with a small heap.</summary>
-    public static string[] NodeCommand(string program, params string[] args)
-    {
-        var (file, first) = (Find(program) ?? Find($"{program}-start"))!.Value;
-        return ["env", "KAFKA_HEAP_OPTS=-Xmx384m", $"JAVA_TOOL_OPTIONS={QuickStart}", file, .. first, .. args];
-    }
+    public static string[] NodeCommand(string program, params string[] args) =>
+        ["env", "KAFKA_HEAP_OPTS=-Xmx384m", $"JAVA_TOOL_OPTIONS={QuickStart}", Script, program, .. args];
 
-    /// <summary>A program that has no script of its own. The libraries are beside the scripts, or in the distribution.</summary>
+    /// <summary>A class or a source file that runs with Kafka's libraries.</summary>
     public static (string File, string[] Arguments) Class(string name, params string[] args) =>
-        ("java", ["-cp", Path.Combine(Path.GetDirectoryName(Scripts.FirstOrDefault(File.Exists)) ?? Home!, "libs", "*"), name, .. args]);
+        ("java", ["-cp", $"{Libraries}/*", name, .. args]);
 
-    public static (string File, string[] FirstArguments)? Find(string program)
+    /// <summary>Not every installation has those of Streams and MirrorMaker.</summary>
+    public static bool HasLibrary(string name) => Libraries is not null && Directory.EnumerateFiles(Libraries, $"{name}-*.jar").Any();
+
+    internal static string? FindHome(params string[] args)
     {
-        if (Scripts.FirstOrDefault(File.Exists) is { } script)
-            return (script, [program]);
-        var distributed = Path.Combine(Home ?? "/nowhere", "bin", $"kafka-{program}.sh");
-        return File.Exists(distributed) ? (distributed, []) : null;
+        using var script = Process.Start(
+            new ProcessStartInfo(Path.Combine(Scripts, "home"), args) { UseShellExecute = false, RedirectStandardOutput = true }
+        )!;
+        return script.StandardOutput.ReadLine();
     }
 
     public static bool OnPath(string program) =>

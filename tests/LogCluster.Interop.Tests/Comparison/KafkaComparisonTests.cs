@@ -3,14 +3,14 @@ namespace LogCluster.Interop.Comparison;
 /// <summary>Compares hundreds of responses of our node with those of Apache Kafka: see tests/LogCluster.Comparison.</summary>
 public sealed class KafkaComparisonTests
 {
-    [KafkaClusterFact]
+    [KafkaToolsFact]
     public Task Every_response_equals_that_of_Kafka() => CompareAsync();
 
-    [KafkaClusterFact]
+    [KafkaToolsFact]
     [Trait("Category", "Long")]
     public Task Followers_and_other_brokers_respond_as_those_of_Kafka() => CompareAsync("--cluster");
 
-    [KafkaClusterFact]
+    [KafkaToolsFact]
     [Trait("Category", "Long")]
     public async Task Every_permission_allows_what_it_allows_in_Kafka()
     {
@@ -21,7 +21,7 @@ public sealed class KafkaComparisonTests
     private static async Task CompareAsync(params string[] options)
     {
         var program = Executables.Built("LogCluster.Comparison");
-        var (exitCode, table, errors) = await new Tool(program, [.. options, Executables.Server, KafkaClusterFactAttribute.Directory!])
+        var (exitCode, table, errors) = await new Tool(program, [.. options, Executables.Server, KafkaTools.Scripts])
         {
             TimeLimit = 2 * Wait.LongPatience,
         }.TryAsync();

@@ -139,14 +139,12 @@ internal sealed class CheckedGroup : IAsyncDisposable
 
     private void OnKcatLine(string line) => _log.OnRead("kcat", line.Split(' ')[2]);
 
-    public MemberProcess Java(GroupProtocol protocol = GroupProtocol.Classic)
-    {
-        var tool = KafkaTools.Find("console-consumer")!.Value;
-        return new MemberProcess(
+    public MemberProcess Java(GroupProtocol protocol = GroupProtocol.Classic) =>
+        new(
             OnJavaLine,
-            tool.File,
+            KafkaTools.Script,
             [
-                .. tool.FirstArguments,
+                "console-consumer",
                 "--bootstrap-server",
                 Bootstrap,
                 "--topic",
@@ -166,7 +164,6 @@ internal sealed class CheckedGroup : IAsyncDisposable
                 "print.offset=true",
             ]
         );
-    }
 
     private void OnJavaLine(string line)
     {

@@ -34,7 +34,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     ).Build();
     private int _written;
 
-    private static string ClassPath => Path.Combine(KafkaStreams.Libraries!, "*");
+    private static string ClassPath => Path.Combine(KafkaTools.Libraries!, "*");
 
     public async Task PrepareAsync()
     {

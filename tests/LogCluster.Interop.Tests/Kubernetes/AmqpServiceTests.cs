@@ -10,7 +10,7 @@ public sealed class AmqpServiceTests
     private static readonly string Client =
         $"<'{Repository.Root}/tests/containers/use_amqp.py' kubectl exec -i mine-0 -- /usr/bin/python3 -";
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task Guest_uses_a_queue_and_the_management_API_under_each_name_of_the_Service()
     {
         await using var shell = await OperatorShell.OpenAsync("open");
@@ -19,7 +19,7 @@ public sealed class AmqpServiceTests
             Assert.Equal(Printed, await shell.RunAsync($"{Client} {host}:5672 --management http://{host}:15672"));
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task Both_ports_have_the_TLS_and_the_users_of_their_listener()
     {
         const string Host = "mine-amqp.closed.svc.cluster.local";

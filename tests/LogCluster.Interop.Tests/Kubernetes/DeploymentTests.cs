@@ -8,7 +8,7 @@ namespace LogCluster.Interop.Kubernetes;
 public sealed class DeploymentTests(ITestOutputHelper output)
 {
     /// <summary>It also prints the time of each task, for bench/RESULTS.md.</summary>
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task A_release_goes_from_its_installation_to_its_removal_as_the_page_shows()
     {
         const string NodePort = "32400";
@@ -25,7 +25,7 @@ public sealed class DeploymentTests(ITestOutputHelper output)
             page.Split("```yaml\n")[1].Split("```")[0].Replace("32100", NodePort, StringComparison.Ordinal)
         );
         await FollowAsync("Expose it");
-        Assert.Equal("kept", await shell.RunAsync($"kcat -b 127.0.0.1:{NodePort} -C -t orders -e -q"));
+        Assert.Equal("kept", await shell.RunAsync($"kcat -b {KubernetesCluster.NodeAddress}:{NodePort} -C -t orders -e -q"));
 
         await FollowAsync("Change or upgrade it");
         Assert.Matches("log.retention.hours +3 days", await shell.RunAsync(Retention));
@@ -88,7 +88,7 @@ public sealed class DeploymentTests(ITestOutputHelper output)
                 helmCharts:
                   - name: logcluster
                     releaseName: mine
-                    namespace: kustomized
+                    namespace: {{shell.Namespace}}
                     valuesInline: {topics: [{name: {{topic}} }]}
                 """
             );
@@ -137,7 +137,8 @@ public sealed class DeploymentTests(ITestOutputHelper output)
         await shell.RunAsync("helm upgrade shop ./shop --wait --set audit.image.tag=next; kubectl rollout status statefulset/books");
         Assert.Equal(("event", "entry"), (await shell.ConsumeAsync("shop-events-0"), await shell.ConsumeAsync("books-0")));
         Assert.Equal("persistentvolumeclaim/own", await shell.RunAsync("kubectl get pvc -o name"));
-        Assert.Equal("77", await shell.RunAsync("kubectl exec shop-events-0 -- cat /etc/extra/HOURS"));
+        await shell.RunAsync("kubectl exec shop-events-0 -- logctl produce orders --file /etc/extra/HOURS");
+        Assert.Equal("event\n77", await shell.ConsumeAsync("shop-events-0"));
         Assert.Equal("shop-events", await shell.RunAsync("kubectl get pod shop-events-0 -o jsonpath={.spec.serviceAccountName}"));
     }
 }

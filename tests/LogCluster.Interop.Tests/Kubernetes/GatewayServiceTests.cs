@@ -6,7 +6,7 @@ public sealed class GatewayServiceTests
 {
     private const int NodePort = 32_650;
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task The_port_of_the_notes_and_one_Service_each_lead_to_all_nodes()
     {
         await using var shell = await OperatorShell.OpenAsync("gateway");

@@ -3,8 +3,9 @@ using System.Diagnostics;
 namespace LogCluster.Interop.Kubernetes;
 
 /// <summary>
-/// A real Kubernetes with three machines in three zones, on this machine: its control plane is Kubernetes' own, and its kubelet runs
-/// containers as plain processes. It runs the published programs. Disposing ends it.
+/// The Kubernetes of the tests: a <see cref="NamedCluster"/>, or else one of their own, which the program in KUBE_MINI runs on this
+/// machine. That one has three machines in three zones and Kubernetes' own control plane. Its kubelet runs containers as plain processes,
+/// with the published programs. Disposing ends it.
 /// </summary>
 public sealed class KubernetesCluster : IAsyncLifetime
 {
@@ -21,17 +22,17 @@ public sealed class KubernetesCluster : IAsyncLifetime
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-kubernetes-").FullName;
     private Release? _release;
+    private bool _isReady;
 
-    /// <summary>The reason why it cannot run; null if it can.</summary>
+    /// <summary>The reason why no test runs; null if they do.</summary>
     public static string? Missing { get; } =
-        Environment.GetEnvironmentVariable("KUBERNETES_TESTS") is null
-            ? "make helm-test runs it"
-            : Helm.Missing
-                ?? (
-                    Environment.UserName != "root" ? "it needs root"
-                    : Archive is null ? "../shared/peers/kubernetes was not found"
-                    : null
-                );
+        Environment.GetEnvironmentVariable("KUBERNETES_TESTS") is null ? "make helm-test runs it" : Helm.Missing;
+
+    /// <summary>Null if the tests start their own.</summary>
+    internal static NamedCluster? Named => NamedCluster.FromEnvironment();
+
+    /// <summary>Where this machine reaches the node ports; null if it does not.</summary>
+    public static string? NodeAddress => Named is { } named ? named.NodeAddress : "127.0.0.1";
 
     /// <summary>The directory that <c>tests/setup/previous-release</c> has built; null if there is none.</summary>
     public static string? PreviousRelease { get; } =
@@ -39,29 +40,18 @@ public sealed class KubernetesCluster : IAsyncLifetime
 
     public static string PreviousServer => $"{PreviousRelease}/server/logcluster";
 
-    private static string? Archive
-    {
-        get
-        {
-            var path = Path.GetFullPath(Path.Combine(Repository.Root, "../shared/peers/kubernetes/kube-mini.xz"));
-            return File.Exists(path) ? path : null;
-        }
-    }
-
     /// <summary>Three healthy nodes that the tests share. A test that removes or scales nodes installs its own.</summary>
     internal async Task<Release> ReleaseAsync()
     {
-        _release ??= await Release.InstallAsync(
-            ReleaseName,
-            32100,
-            "--set",
-            $"listeners[2].name=balanced,listeners[2].port=9095,listeners[2].type=loadBalancer,listeners[2].host={BalancedHost}",
+        string[] listeners =
+        [
+            $"listeners[2].name=single,listeners[2].port={IngressPort},listeners[2].type=ingress,listeners[2].host=localhost",
+            $"listeners[3].name=balanced,listeners[3].port=9095,listeners[3].type=loadBalancer,listeners[3].host={BalancedHost}",
             // A node port by chance could be one of those that the tests choose.
-            "--set",
-            "listeners[2].service.allocateLoadBalancerNodePorts=false",
-            "--set",
-            $"listeners[3].name=single,listeners[3].port={IngressPort},listeners[3].type=ingress,listeners[3].host=localhost"
-        );
+            "listeners[3].service.allocateLoadBalancerNodePorts=false",
+        ];
+        // Another cluster may have no load balancers, or public ones.
+        _release ??= await Release.InstallAsync(ReleaseName, 32100, "--set", Named is null ? string.Join(',', listeners) : listeners[0]);
         await _release.HealthyAsync();
         return _release;
     }
@@ -72,7 +62,14 @@ public sealed class KubernetesCluster : IAsyncLifetime
     {
         if (Missing is not null)
             return;
-        await new Tool("bash", "-c", $"xz -dkc {Archive} >{Program}; chmod +x {Program}").RunAsync();
+        await (Named?.EnterAsync(Path.Combine(_directory, "kubeconfig")) ?? StartAsync());
+        _isReady = true;
+    }
+
+    private async Task StartAsync()
+    {
+        Assert.True(Environment.IsPrivilegedProcess, "KUBE_MINI needs root.");
+        await new Tool("bash", "-ec", $"xz -dkc \"$KUBE_MINI\" >{Program}; chmod +x {Program}").RunAsync();
         // The machine's own programs stand for those of busybox.
         List<string> images = ["busybox: {}", AddImage("logcluster", Executables.Server, Executables.Logctl)];
         if (PreviousRelease is not null)
@@ -127,26 +124,44 @@ public sealed class KubernetesCluster : IAsyncLifetime
 
     public async Task DisposeAsync()
     {
-        if (Missing is null)
+        if (File.Exists(Program))
             await MachinesAsync("down", "--purge");
+        else if (_isReady)
+            await NamedCluster.LeaveAsync();
         Directory.Delete(_directory, recursive: true);
     }
 }
 
-/// <summary>A test on a real Kubernetes. It is skipped unless <c>make helm-test</c> runs it.</summary>
+/// <summary>The powers that a test needs beyond its namespace.</summary>
+internal enum Needs
+{
+    Nothing,
+
+    /// <summary>Its clients run on this machine.</summary>
+    NodePorts,
+
+    /// <summary>It changes machines, reads volumes, relies on zones or balancers, or runs programs of this machine in a pod.</summary>
+    OwnCluster,
+
+    /// <summary>Like <see cref="OwnCluster"/>, with the programs of the previous release.</summary>
+    PreviousRelease,
+}
+
+/// <summary>A test on a real Kubernetes. It is skipped unless <c>make helm-test</c> runs it on one that has what it needs.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class KubernetesFactAttribute : FactAttribute
 {
-    public KubernetesFactAttribute() => Skip = KubernetesCluster.Missing;
-}
-
-/// <summary>Like <see cref="KubernetesFactAttribute"/>, for a test that needs the previous release.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class PreviousReleaseFactAttribute : FactAttribute
-{
-    public PreviousReleaseFactAttribute() =>
+    public KubernetesFactAttribute(Needs needs = Needs.Nothing) =>
         Skip = KubernetesCluster.Missing
-            ?? (KubernetesCluster.PreviousRelease is null ? "there is no tag v* before HEAD, and PREVIOUS names no revision" : null);
+            ?? needs switch
+            {
+                Needs.NodePorts when KubernetesCluster.NodeAddress is null => "it needs node ports: set KUBE_NODE_ADDRESS",
+                Needs.OwnCluster or Needs.PreviousRelease when KubernetesCluster.Named is not null =>
+                    "it needs power over the whole cluster",
+                Needs.PreviousRelease when KubernetesCluster.PreviousRelease is null =>
+                    "there is no tag v* before HEAD, and PREVIOUS names no revision",
+                _ => null,
+            };
 }
 
 /// <summary>A machine has room for one Kubernetes, so its tests share it and run one after the other.</summary>

@@ -11,7 +11,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
 {
     private const string Topic = "kept";
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task Three_nodes_become_ready_in_three_zones()
     {
         var release = await kubernetes.ReleaseAsync();
@@ -39,7 +39,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         }
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Kcat_reaches_each_node_through_its_node_port()
     {
         var release = await kubernetes.ReleaseAsync();
@@ -47,7 +47,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         Assert.Equal(Enumerable.Range(release.NodePort + 1, 3), names.Select(name => int.Parse(name.Split(':')[1])));
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task Kcat_reaches_each_node_through_its_load_balancer()
     {
         var release = await kubernetes.ReleaseAsync();
@@ -186,7 +186,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     /// <summary>
     /// A change of the configuration, of the resources and of the listeners, while an application with a consumer group runs.
     /// </summary>
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Changed_values_roll_through_all_nodes_under_load()
     {
         await using var release = await Release.InstallAsync(
@@ -218,7 +218,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     }
 
     /// <summary>Both tags have the same programs. A first start has no order, because no node is ready before a majority runs.</summary>
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Pods_become_ready_in_order_in_a_rolling_upgrade_under_load()
     {
         await using var release = await Release.InstallAsync(
@@ -234,7 +234,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         for (var id = 2; id >= 0; id--)
         {
             var pod = await release.PodAsync(id);
-            Assert.Equal("logcluster:next", pod.GetProperty("spec").GetProperty("containers")[0].GetProperty("image").GetString());
+            var image = pod.GetProperty("spec").GetProperty("containers")[0].GetProperty("image").GetString();
+            Assert.EndsWith(":next", image, StringComparison.Ordinal);
             var ready = pod.GetProperty("status")
                 .GetProperty("conditions")
                 .EnumerateArray()
@@ -249,7 +250,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     }
 
     /// <summary>Two nodes leave while the other three restart with the former configuration.</summary>
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task A_rollback_of_five_nodes_to_three_disturbs_no_application()
     {
         await using var release = await Release.InstallAsync(
@@ -266,10 +267,10 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         await application.CompleteAsync();
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task A_plain_cluster_is_rolled_to_TLS_SCRAM_and_ACLs_under_load()
     {
-        const string Secured = "127.0.0.1:32230";
+        var secured = $"{KubernetesCluster.NodeAddress}:32230";
         await using var release = await Release.InstallAsync(
             "locked",
             32220,
@@ -286,7 +287,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
                         $"users[0].acls[0].resource=topic/{MixedCluster.Topic},users[0].acls[0].operations={{read,write}}",
                         "users[0].acls[1].resource=group/application,users[0].acls[1].operations={read}",
                         "listeners[2].name=secure,listeners[2].port=9095,listeners[2].type=nodePort,listeners[2].nodePort=32230",
-                        "listeners[2].host=127.0.0.1,listeners[2].tls=true,listeners[2].authentication=scram",
+                        $"listeners[2].host={KubernetesCluster.NodeAddress},listeners[2].tls=true,listeners[2].authentication=scram",
                         .. more,
                     ]
                 ),
@@ -302,8 +303,8 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         // Later upgrades must keep both.
         var authority = Path.GetTempFileName();
         await File.WriteAllTextAsync(authority, await SecretAsync("locked-tls", "ca.crt"));
-        StockClient.UseLogin(Secured, StockClient.ScramLogin(authority, "shop", await SecretAsync("locked-user-shop", "password")));
-        await using var application = new RunningApplication(Secured);
+        StockClient.UseLogin(secured, StockClient.ScramLogin(authority, "shop", await SecretAsync("locked-user-shop", "password")));
+        await using var application = new RunningApplication(secured);
         await release.UpgradeAsync(Values("tlsPreferred"));
         await release.UpgradeAsync(Values("tls", "security.acls=true", @"config.allow\.everyone\.if\.no\.acl\.found=true"));
         await release.UpgradeAsync(Values("tls", "security.acls=true"));
@@ -327,7 +328,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         Assert.Contains("shop", await Release.KubectlAsync("exec", "sealed-0", "--", "logctl", "users", "list"), StringComparison.Ordinal);
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Controllers_run_on_nodes_of_their_own()
     {
         const string Apart = "controllers.replicas=3";
@@ -339,7 +340,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     }
 
     /// <summary>The folder <c>releases</c> has the chart of each release: <c>helm package</c> adds one.</summary>
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Every_earlier_chart_is_upgraded_in_place()
     {
         foreach (
@@ -354,7 +355,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         }
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task Scaling_from_three_nodes_to_five_and_back_keeps_the_data()
     {
         await using var release = await Release.InstallAsync("scaled", 32120);
@@ -390,13 +391,13 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         );
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public Task A_killed_pod_costs_no_record() =>
         BreakAsync(1, async _ =>
             await Release.KubectlAsync("delete", "pod", $"{KubernetesCluster.ReleaseName}-1", "--force", "--grace-period=0")
         );
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public Task A_drained_machine_costs_no_record() =>
         BreakAsync(
             2,
@@ -404,7 +405,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
             machine => Release.KubectlAsync("uncordon", machine)
         );
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public Task A_lost_machine_costs_no_record() =>
         BreakAsync(
             1,
@@ -440,7 +441,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         await load.VerifyAsync();
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.NodePorts)]
     public async Task A_new_installation_finds_the_data_of_the_former_one()
     {
         await using var release = await Release.InstallAsync("former", 32140, "--set-json", """topics=[{"name": "orders"}]""");
@@ -467,7 +468,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         Assert.Contains("has the data of the release kept", errors, StringComparison.Ordinal);
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task A_backup_refuses_to_join_its_original_and_is_restored_as_a_cluster_of_its_own()
     {
         await using var original = await Release.InstallAsync("original", 32200, "--set-json", """topics=[{"name": "orders"}]""");

@@ -7,7 +7,7 @@ namespace LogCluster.Interop.Kubernetes;
 [Collection(nameof(OnKubernetes))]
 public sealed class MaintenanceTests
 {
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task The_documented_backup_is_restored_in_place_and_into_another_namespace()
     {
         await using var shell = await OperatorShell.OpenAsync("saved");
@@ -38,7 +38,7 @@ public sealed class MaintenanceTests
         Assert.Equal(("saved\noriginal", "saved\ncopy"), (await shell.ConsumeAsync("-n saved mine-0"), await shell.ConsumeAsync()));
     }
 
-    [KubernetesFact]
+    [KubernetesFact(Needs.OwnCluster)]
     public async Task The_documented_steps_recover_a_lost_quorum()
     {
         await using var shell = await OperatorShell.OpenAsync("lost");
@@ -87,7 +87,7 @@ public sealed class MaintenanceTests
         }
     }
 
-    [PreviousReleaseFact]
+    [KubernetesFact(Needs.PreviousRelease)]
     public async Task The_previous_release_is_upgraded_and_rolled_back_under_load()
     {
         var previous = KubernetesCluster.PreviousRelease!;

@@ -6,16 +6,26 @@ namespace LogCluster.Interop.Kubernetes;
 /// </summary>
 internal sealed class OperatorShell : IAsyncDisposable
 {
+    private const string ImageOfPages = "image.repository=REGISTRY/logcluster,image.tag=VERSION";
+
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-operator-").FullName;
-    private readonly string _namespace;
 
-    private OperatorShell(string space) => _namespace = space;
+    private OperatorShell(string space) => Namespace = space;
 
-    public static async Task<OperatorShell> OpenAsync(string space)
+    public string Namespace { get; }
+
+    public static async Task<OperatorShell> OpenAsync(string name)
     {
+        var space = KubernetesCluster.Named is null ? name : $"{NamedCluster.Namespace}-{name}";
         var shell = new OperatorShell(space);
         File.Copy(Environment.GetEnvironmentVariable("KUBECONFIG")!, Path.Combine(shell._directory, "kubeconfig"));
         await shell.RunAsync($"mkdir helm; cp -r '{Helm.Chart}' helm");
+        if (KubernetesCluster.Named is { } named)
+        {
+            var edits = $"s|^  repository: .*|  repository: {named.ImageRepository}|; s|^  tag: .*|  tag: \"{named.ImageTag}\"|";
+            await shell.RunAsync($"sed -i '{edits}' helm/logcluster/values.yaml");
+        }
+
         await shell.RunAsync($"kubectl create namespace {space}; kubectl config set-context --current --namespace {space}");
         return shell;
     }
@@ -36,11 +46,12 @@ internal sealed class OperatorShell : IAsyncDisposable
         foreach (var step in steps)
         {
             var typed = step
-                .Line.Replace("--namespace default", $"--namespace {_namespace}", StringComparison.Ordinal)
+                .Line.Replace("--namespace default", $"--namespace {Namespace}", StringComparison.Ordinal)
+                .Replace(ImageOfPages, KubernetesCluster.Named?.ImageValues ?? ImageOfPages, StringComparison.Ordinal)
                 .Replace("REGISTRY/", "", StringComparison.Ordinal);
             var (exitCode, output, _) = await Bash(typed).WithErrorsInOutput().TryAsync();
             Assert.True(exitCode == 0, $"{typed}\n{output}");
-            var isShown = step.Shows(output.Replace(_namespace, "default", StringComparison.Ordinal), masksNumbers: true);
+            var isShown = step.Shows(output.Replace(Namespace, "default", StringComparison.Ordinal), masksNumbers: true);
             Assert.True(isShown || !compares, $"{typed} printed\n{output}But {page} shows\n{step.Shown}");
             printed.Add(output);
         }
@@ -74,7 +85,7 @@ internal sealed class OperatorShell : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         var current = await RunAsync("kubectl config view --minify -o jsonpath={..namespace}");
-        foreach (var space in new[] { _namespace, current }.Distinct(StringComparer.Ordinal))
+        foreach (var space in new[] { Namespace, current }.Distinct(StringComparer.Ordinal))
             await RunAsync($"kubectl delete -n {space} statefulset,pod --all --now; kubectl delete namespace {space} --wait=false");
         Directory.Delete(_directory, recursive: true);
     }

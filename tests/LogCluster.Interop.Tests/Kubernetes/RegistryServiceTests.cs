@@ -13,7 +13,7 @@ public sealed class RegistryServiceTests
         await shell.RunAsync("kubectl exec -i mine-0 -- logctl schemas register orders-value - --type avro <order.avsc");
         const string Order = """{"item":"tea"}""";
         await shell.RunAsync($"echo '{Order}' | kubectl exec -i mine-1 -- logctl produce orders --value-schema latest");
-        foreach (var host in (string[])["mine-schemas", "mine-schemas.schemas", "mine-schemas.schemas.svc.cluster.local"])
+        foreach (var host in (string[])["mine-schemas", $"mine-schemas.{shell.Namespace}", $"mine-schemas.{shell.Namespace}.svc"])
             Assert.Equal(Order, await shell.RunAsync($"kubectl exec mine-2 -- logctl consume orders --schema-registry http://{host}:8081"));
     }
 }

@@ -17,6 +17,7 @@ internal sealed class Release : IAsyncDisposable
         [
             "--set",
             "persistence.size=1024Mi",
+            .. KubernetesCluster.Named is { } named ? ["--set", named.ImageValues] : Array.Empty<string>(),
             .. listeners.SelectMany(
                 (listener, index) => listener.Split(',').SelectMany(field => new[] { "--set", $"listeners[{index}].{field}" })
             ),
@@ -25,7 +26,7 @@ internal sealed class Release : IAsyncDisposable
 
     public int NodePort { get; }
 
-    public string Bootstrap => $"127.0.0.1:{NodePort}";
+    public string Bootstrap => $"{KubernetesCluster.NodeAddress}:{NodePort}";
 
     public static Task<Release> InstallAsync(string name, int nodePort, params string[] args) =>
         InstallAsync(Helm.Chart, name, nodePort, args);

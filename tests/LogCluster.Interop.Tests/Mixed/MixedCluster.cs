@@ -28,14 +28,14 @@ internal sealed class MixedCluster : IAsyncDisposable
     public string Bootstrap => string.Join(',', Nodes.Select(node => node.Bootstrap));
 
     /// <summary>Formats the nodes with Kafka's program, starts each with the given program, and creates the topic.</summary>
-    public static Task<MixedCluster> StartAsync(params NodeProgram[] programs) => StartAsync(kafkaScript: null, programs);
+    public static Task<MixedCluster> StartAsync(params NodeProgram[] programs) => StartAsync(kafkaHome: null, programs);
 
-    /// <param name="kafkaScript">See <see cref="MixedNode.KafkaScript"/>.</param>
-    public static Task<MixedCluster> StartAsync(string? kafkaScript, params NodeProgram[] programs) =>
-        StartAsync(kafkaScript, release: null, programs);
+    /// <param name="kafkaHome">See <see cref="MixedNode.KafkaHome"/>.</param>
+    public static Task<MixedCluster> StartAsync(string? kafkaHome, params NodeProgram[] programs) =>
+        StartAsync(kafkaHome, release: null, programs);
 
     /// <param name="release">See <see cref="MixedNode.Release"/>.</param>
-    public static async Task<MixedCluster> StartAsync(string? kafkaScript, string? release, NodeProgram[] programs)
+    public static async Task<MixedCluster> StartAsync(string? kafkaHome, string? release, NodeProgram[] programs)
     {
         var directory = Directory.CreateTempSubdirectory("logcluster-mixed-").FullName;
         int[] controllers = [.. Enumerable.Range(0, Count).Select(_ => Ports.Free())];
@@ -50,7 +50,7 @@ internal sealed class MixedCluster : IAsyncDisposable
                     .Range(1, Count)
                     .Select(id => new MixedNode(id, Ports.Free(), Path.Combine(directory, $"{id}"))
                     {
-                        KafkaScript = kafkaScript,
+                        KafkaHome = kafkaHome,
                         Release = release,
                     }),
             ]

@@ -12,8 +12,8 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     public int Id => id;
 
-    /// <summary>The script that runs the programs of another release of Kafka; null for the usual one.</summary>
-    public string? KafkaScript { get; set; }
+    /// <summary>The directory of another release of Kafka; null for the usual one.</summary>
+    public string? KafkaHome { get; set; }
 
     /// <summary>The metadata.version to format with; null for the newest.</summary>
     public string? Release { get; init; }
@@ -79,9 +79,18 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     }
 
     private string[] KafkaCommand(string program, params string[] args) =>
-        KafkaScript is null
+        KafkaHome is null
             ? KafkaTools.NodeCommand(program, args)
-            : ["env", "KAFKA_HEAP_OPTS=-Xmx256m", "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", KafkaScript, program, .. args];
+            :
+            [
+                "env",
+                "KAFKA_HEAP_OPTS=-Xmx256m",
+                "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1",
+                $"KAFKA_HOME={KafkaHome}",
+                KafkaTools.Script,
+                program,
+                .. args,
+            ];
 
     /// <summary>Sends SIGTERM. The node must stop in time.</summary>
     public Task StopAsync() => _process!.StopAsync();

@@ -48,7 +48,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
     public async Task A_cluster_at_an_older_metadata_version_is_taken_over_and_given_back(string release)
     {
         await using var cluster = await MixedCluster.StartAsync(
-            kafkaScript: null,
+            kafkaHome: null,
             release,
             [NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster]
         );

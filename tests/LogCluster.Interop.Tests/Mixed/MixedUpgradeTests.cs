@@ -10,7 +10,7 @@ public sealed class MixedUpgradeTests
     public async Task Static_voters_are_written_to_the_log_when_kraft_version_is_upgraded()
     {
         await using var cluster = await MixedCluster.StartAsync(
-            FormerKafkaFactAttribute.Script,
+            FormerKafkaFactAttribute.Home,
             NodeProgram.LogCluster,
             NodeProgram.Kafka,
             NodeProgram.LogCluster

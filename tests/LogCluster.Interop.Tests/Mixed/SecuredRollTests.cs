@@ -65,7 +65,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
     [Trait("Category", "Long")]
     public async Task Nodes_of_Kafka_and_ours_form_one_secured_cluster()
     {
-        await FormatAsync(kafkaScript: null);
+        await FormatAsync(kafkaHome: null);
 
         static NodeProgram ProgramOf(MixedNode node) => node.Id == 1 ? NodeProgram.Kafka : NodeProgram.LogCluster;
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(ProgramOf(node))));
@@ -87,16 +87,16 @@ public sealed class SecuredRollTests : IAsyncLifetime
 
     [FormerKafkaFact]
     [Trait("Category", "Long")]
-    public Task A_secured_cluster_of_Kafka_4_3_is_taken_over_and_given_back() => TakeOverAsync(FormerKafkaFactAttribute.Script);
+    public Task A_secured_cluster_of_Kafka_4_3_is_taken_over_and_given_back() => TakeOverAsync(FormerKafkaFactAttribute.Home);
 
     [KafkaStreamsFact]
     [Trait("Category", "Long")]
-    public Task A_secured_cluster_of_Kafka_4_4_is_taken_over_and_given_back() => TakeOverAsync(kafkaScript: null);
+    public Task A_secured_cluster_of_Kafka_4_4_is_taken_over_and_given_back() => TakeOverAsync(kafkaHome: null);
 
     /// <summary>With Kafka's default feature levels, under transactions and groups of all four kinds.</summary>
-    private async Task TakeOverAsync(string? kafkaScript)
+    private async Task TakeOverAsync(string? kafkaHome)
     {
-        await FormatAsync(kafkaScript);
+        await FormatAsync(kafkaHome);
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(NodeProgram.Kafka)));
         var clients = All("CLIENT");
         await _files.LogctlAsync(All("BROKER"), "topics", "create", MixedCluster.Topic, "--partitions", $"{MixedCluster.Partitions}");
@@ -105,7 +105,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         StockClient.UseLogin(clients, _files.UserLogin);
         await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer);
         await using var transactions = await StrictProducer.StartAsync(clients);
-        await using var queue = await QueueApplication.StartAsync(clients, hasDeadLetters: kafkaScript is null);
+        await using var queue = await QueueApplication.StartAsync(clients, hasDeadLetters: kafkaHome is null);
         await using var streams = new WordCount(clients, "streams", _files.JavaUserLogin);
         await streams.PrepareAsync();
         streams.Start(1);
@@ -127,10 +127,10 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await transactions.CompleteAsync();
         await application.CompleteAsync();
         // Kafka 4.3 has no dead letters, so only the accepted records can be followed there.
-        var letters = kafkaScript is null ? await queue.DrainAsync(clients, jobs, Wait.Patience) : [];
+        var letters = kafkaHome is null ? await queue.DrainAsync(clients, jobs, Wait.Patience) : [];
         Assert.Empty(
             QueueApplication.Violations(
-                jobs.Where(job => kafkaScript is null || QueueApplication.VerdictOf(job) == Verdict.Accept),
+                jobs.Where(job => kafkaHome is null || QueueApplication.VerdictOf(job) == Verdict.Accept),
                 queue.Seen,
                 letters,
                 isOrdered: false
@@ -155,11 +155,11 @@ public sealed class SecuredRollTests : IAsyncLifetime
         Assert.Equal(ErrorCode.TopicAuthorizationFailed, denial.Error.Code);
     }
 
-    private async Task FormatAsync(string? kafkaScript)
+    private async Task FormatAsync(string? kafkaHome)
     {
         foreach (var node in _nodes)
         {
-            node.KafkaScript = kafkaScript;
+            node.KafkaHome = kafkaHome;
             await node.ConfigureAsync(SettingsOf(node, Secured, [VotersOn("CONTROLLER"), .. Authorizer]));
             await node.FormatAsync(BrokerCluster.ClusterId);
         }

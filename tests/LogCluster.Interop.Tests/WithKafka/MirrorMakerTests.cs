@@ -20,7 +20,7 @@ public sealed class MirrorMakerTests : IDisposable
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-mirror-").FullName;
 
-    private static string Script(string name) => Path.Combine(MirrorMakerTheoryAttribute.Directory!, name);
+    private static string Script(string name) => Path.Combine(KafkaTools.Scripts, name);
 
     [MirrorMakerTheory]
     [InlineData("target")]
@@ -154,22 +154,13 @@ public sealed class MirrorMakerTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 }
 
-/// <summary>
-/// A test that needs Kafka 4.4 with MirrorMaker 2, and the scripts <c>cluster</c> and <c>kafka</c>. It is skipped without them.
-/// </summary>
+/// <summary>A test that needs Kafka with MirrorMaker 2. It is skipped without them.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class MirrorMakerTheoryAttribute : TheoryAttribute
 {
-    public MirrorMakerTheoryAttribute() =>
-        Skip = KafkaTools.Missing ?? (Directory is null ? "Apache Kafka with MirrorMaker was not found: set KAFKA_MIRROR_HOME." : null);
-
-    /// <summary>The directory of the scripts; null if it was not found.</summary>
-    public static string? Directory { get; } =
-        Array.Find(
-            [
-                Environment.GetEnvironmentVariable("KAFKA_MIRROR_HOME") ?? "/nowhere",
-                Path.Combine(Repository.Root, "../shared/peers/kafka-4.4"),
-            ],
-            candidate => File.Exists(Path.Combine(candidate, "cluster"))
-        );
+    public MirrorMakerTheoryAttribute()
+    {
+        var isFound = KafkaTools.HasLibrary("connect-mirror") || Environment.GetEnvironmentVariable("MIRROR_MAKER_CLASSPATH") is not null;
+        Skip = KafkaTools.Missing ?? (isFound ? null : "This Kafka has no MirrorMaker: set MIRROR_MAKER_CLASSPATH.");
+    }
 }

@@ -81,17 +81,9 @@ internal sealed class KafkaTablesFactAttribute : FactAttribute
     public KafkaTablesFactAttribute()
     {
         if (!System.IO.Directory.Exists(Directory))
-            Skip = $"{Directory} does not exist";
+            Skip = "TABLES_OF_KAFKA names no directory.";
     }
 
-    public static string Directory { get; } =
-        Environment.GetEnvironmentVariable("LOGCLUSTER_KAFKA_TABLES")
-        ?? Path.Combine(
-            Path.GetDirectoryName(Path.GetDirectoryName(GoldenFiles.Root))!,
-            "..",
-            "shared",
-            "reference",
-            "kafka-4.4",
-            "kafka-tables"
-        );
+    /// <summary>Has broker.jsonl, topic.jsonl and group.jsonl, with a line for each key: name, type, valid, default and synonyms.</summary>
+    public static string Directory { get; } = Environment.GetEnvironmentVariable("TABLES_OF_KAFKA") ?? "";
 }
