@@ -23,7 +23,8 @@ public sealed class GatewayServiceTests
         Assert.Contains("kubectl port-forward -n gateway mine-0 9192", notes, StringComparison.Ordinal);
 
         // A real kubelet forwards to the pod's loopback, but that of the tests to its address. So kcat runs in the pod's network.
-        const string InPod = "kubectl exec -i mine-0 -- /usr/bin/kcat -b localhost:9192";
+        // There the gateway has only IPv4, while kubectl listens on both addresses of localhost.
+        const string InPod = "kubectl exec -i mine-0 -- /usr/bin/kcat -b localhost:9192 -X broker.address.family=v4";
         for (var partition = 0; partition < 3; partition++)
             await shell.RunAsync($"echo {partition} | {InPod} -P -t orders -p {partition}");
         foreach (var kcat in (string[])[InPod, $"kcat -b 127.0.0.1:{NodePort}"])
