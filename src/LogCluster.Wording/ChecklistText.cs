@@ -36,7 +36,7 @@ public static class ChecklistText
                 "Put the name of the machine in listeners and advertised.listeners, and restart."
             ),
             ChecklistPoint.Racks => (
-                "every broker has a rack",
+                "every broker has a rack, or there are too few to need one",
                 $"no rack is set on {named}",
                 "Set broker.rack to the zone of the machine, and restart."
             ),
@@ -61,7 +61,7 @@ public static class ChecklistText
                 "For each: logctl config alter topic/TOPIC (or broker/ID) --set unclean.leader.election.enable=false"
             ),
             ChecklistPoint.AutoCreate => (
-                "a mistyped name creates no topic",
+                "a mistyped name creates no topic, unless its user has that right",
                 $"a mistyped name creates a topic on {named}",
                 "Set auto.create.topics.enable=false, and restart."
             ),

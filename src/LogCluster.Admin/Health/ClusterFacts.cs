@@ -83,6 +83,10 @@ public sealed record BrokerFacts(BrokerInfo Info, IReadOnlyDictionary<string, st
     /// <summary>A broker of Apache Kafka has neither key, and always has JMX.</summary>
     internal bool HasMetrics => !Settings.ContainsKey(HttpKey) || this[HttpKey].Length > 0 || this["logcluster.otlp.endpoint"].Length > 0;
 
+    internal bool HasRack => !string.IsNullOrEmpty(Info.Rack);
+
+    internal bool RequiresAcls => this["authorizer.class.name"].Length > 0 && !IsOn("allow.everyone.if.no.acl.found");
+
     internal bool IsOn(string key) => bool.TryParse(this[key], out var isOn) && isOn;
 
     internal string ProtocolOf(string listener) =>

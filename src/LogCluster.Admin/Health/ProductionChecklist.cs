@@ -39,13 +39,13 @@ public static class ProductionChecklist
             ChecklistPoint.Controllers => cluster.VoterCount < CopiesMin ? [$"{cluster.VoterCount}"] : [],
             ChecklistPoint.Brokers => cluster.Brokers.Count < CopiesMin ? [$"{cluster.Brokers.Count}"] : [],
             ChecklistPoint.Addresses => Brokers(broker => IsLoopback(broker.Info.Address.Host)),
-            ChecklistPoint.Racks => Brokers(broker => string.IsNullOrEmpty(broker.Info.Rack)),
+            ChecklistPoint.Racks => NeedsRacks(cluster) ? Brokers(broker => !broker.HasRack) : [],
             ChecklistPoint.Defaults => cluster.Brokers.SelectMany(LowDefaultsOf),
             ChecklistPoint.Replicas => Topics(topic => topic.ReplicaCount < CopiesMin),
             ChecklistPoint.MinIsr => Topics(topic => topic.MinInSync < InSyncMin || topic.MinInSync >= topic.ReplicaCount),
             ChecklistPoint.Elections => Topics(topic => topic.AllowsUncleanElection)
                 .Concat(Brokers(broker => broker.IsOn(ClusterFacts.UncleanKey))),
-            ChecklistPoint.AutoCreate => Brokers(broker => broker.IsOn("auto.create.topics.enable")),
+            ChecklistPoint.AutoCreate => Brokers(broker => broker.IsOn("auto.create.topics.enable") && !broker.RequiresAcls),
             ChecklistPoint.Directories => Disks(disk =>
                 TemporaryFolders.Any(folder => $"{disk.Path}/".StartsWith(folder, StringComparison.Ordinal))
             ),
@@ -53,9 +53,7 @@ public static class ProductionChecklist
             ChecklistPoint.Tls => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL")),
             ChecklistPoint.Logins => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL" or "SASL_PLAINTEXT")),
             ChecklistPoint.MutualTls => Listeners((broker, name) => broker.ProtocolOf(name) == "SSL" && !broker.RequiresCertificate(name)),
-            ChecklistPoint.Acls => Brokers(broker =>
-                broker["authorizer.class.name"] is "" || broker.IsOn("allow.everyone.if.no.acl.found")
-            ),
+            ChecklistPoint.Acls => Brokers(broker => !broker.RequiresAcls),
             ChecklistPoint.Metrics => Brokers(broker => !broker.HasMetrics),
             ChecklistPoint.Backup => cluster.Backup switch
             {
@@ -76,6 +74,10 @@ public static class ProductionChecklist
         IEnumerable<string> Listeners(Func<BrokerFacts, string, bool> fails) =>
             cluster.Brokers.SelectMany(broker => broker.Listeners.Where(name => fails(broker, name)));
     }
+
+    /// <summary>Three brokers have a replica each, wherever they stand. A rack on only some of them is still an oversight.</summary>
+    private static bool NeedsRacks(ClusterFacts cluster) =>
+        cluster.Brokers.Count > CopiesMin || cluster.Brokers.Any(broker => broker.HasRack);
 
     private static IEnumerable<string> LowDefaultsOf(BrokerFacts broker) =>
         Defaults

@@ -1,4 +1,5 @@
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Harness.Clients;
 
 namespace LogCluster.Cli.Tests.Documents;
 
@@ -43,7 +44,7 @@ public sealed class DebianPackageTests : IDisposable
     [Fact]
     public async Task A_secure_node_needs_only_the_directories_of_the_package()
     {
-        var port = Ports.Free([1, 2]);
+        var port = Ports.Free(SecurityFiles.PortOffsets);
         var shell = new Logctl().In(_root.Path);
         await shell.LinesAsync($"security init secure --hosts 127.0.0.1 --port {port} --debian");
         (await shell.RunInShellAsync("install -D -m 640 -t etc secure/ca.pem secure/node-1/* && rm -r secure/node-1")).Succeeded();

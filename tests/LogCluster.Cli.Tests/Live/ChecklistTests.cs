@@ -1,5 +1,6 @@
 using LogCluster.Admin.Health;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Harness.Clients;
 using LogCluster.Wording;
 
 namespace LogCluster.Cli.Tests.Live;
@@ -14,7 +15,8 @@ public sealed class ChecklistTests
     [InlineData("default.replication.factor=3", "")]
     [InlineData("offsets.topic.replication.factor=2", "Defaults")]
     [InlineData("unclean.leader.election.enable=true", "Elections")]
-    [InlineData("auto.create.topics.enable=true", "AutoCreate")]
+    [InlineData("auto.create.topics.enable=true", "")]
+    [InlineData("auto.create.topics.enable=true authorizer.class.name=", "AutoCreate Acls")]
     [InlineData("listener.name.in.ssl.client.auth=requested", "MutualTls")]
     [InlineData("listener.security.protocol.map=IN:SSL,OUT:SASL_PLAINTEXT,C:SSL", "Tls")]
     [InlineData("listener.security.protocol.map=IN:SSL,OUT:SASL_SSL,C:PLAINTEXT", "Tls Logins")]
@@ -23,6 +25,17 @@ public sealed class ChecklistTests
     [InlineData("logcluster.http.listener= logcluster.otlp.endpoint=any", "")]
     public void A_setting_of_one_broker_fails_only_its_points(string settings, string failed) =>
         Assert.Equal(failed, FailedBy(ClusterWith(settings)));
+
+    [Theory]
+    [InlineData(",,", "")]
+    [InlineData("a,b,", "Racks")]
+    [InlineData(",,,", "Racks")]
+    [InlineData("a,b,c,a", "")]
+    public void Racks_are_missed_where_they_would_place_replicas(string racks, string failed)
+    {
+        var brokers = racks.Split(',').Select((rack, id) => Broker(id, Good, rack));
+        Assert.Equal(failed, FailedBy(ClusterWith(Good) with { Brokers = [.. brokers] }));
+    }
 
     [Fact]
     public void Topics_disks_and_the_quorum_are_judged()
@@ -51,7 +64,7 @@ public sealed class ChecklistTests
     public async Task A_cluster_from_security_init_passes_until_a_topic_is_unsafe_and_again_after_the_remedies()
     {
         using var directory = new TemporaryDirectory();
-        var port = Ports.Free(1, 2, 3);
+        var port = Ports.Free(SecurityFiles.PortOffsets);
         var logctl = new Logctl($"127.0.0.1:{port}").In(directory.Path);
         await logctl.LinesAsync($"security init . --hosts 127.0.0.1,127.0.0.2,127.0.0.3 --port {port}");
         using RunningNodes first = Start(1),
@@ -61,12 +74,10 @@ public sealed class ChecklistTests
         logctl.With("LOGCLUSTER_COMMAND_CONFIG", "admin.properties");
         const string Check = "cluster check --skip addresses,directories --skip disks";
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
+        Assert.DoesNotContain("warning", (await logctl.RunAsync($"{Check},health,backup")).Succeeded().Output, StringComparison.Ordinal);
 
         await logctl.LinesAsync("topics create TOPIC --replicas 1 --config min.insync.replicas=1");
-        var failed = await Wait.ForAsync(
-            () => logctl.RunAsync($"{Check},health,racks,backup,auto-create -o jsonl"),
-            result => result.ExitCode == 1
-        );
+        var failed = await Wait.ForAsync(() => logctl.RunAsync($"{Check},health,backup -o jsonl"), result => result.ExitCode == 1);
         var remedies = failed.Objects.Select(row => row.GetProperty("remedy").GetString()).OfType<string>().ToList();
         Assert.Equal(2, remedies.Count);
         foreach (var remedy in remedies)
@@ -87,8 +98,7 @@ public sealed class ChecklistTests
             result => result.Errors.Contains("acks=all would fail", StringComparison.Ordinal)
         );
 
-        RunningNodes Start(int id) =>
-            new(directory.Path, $"logcluster node-{id}/server.properties --set logcluster.http.listener=127.0.0.{id}:{port + 3}");
+        RunningNodes Start(int id) => new(directory.Path, $"logcluster node-{id}/server.properties");
     }
 
     private static ClusterFacts ClusterWith(string settings) =>
@@ -103,9 +113,9 @@ public sealed class ChecklistTests
             Backup = new() { Address = "s3://backups" },
         };
 
-    private static BrokerFacts Broker(int id, string settings) =>
+    private static BrokerFacts Broker(int id, string settings, string rack = "zone") =>
         new(
-            new(new(id), new($"node{id}", 9092), $"zone{id}"),
+            new(new(id), new($"node{id}", 9092), rack),
             settings
                 .Split(' ')
                 .Select(setting => setting.Split('='))

@@ -1,4 +1,5 @@
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Harness.Clients;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -8,7 +9,7 @@ public sealed class MigrationAdviceTests
     public async Task Each_failure_to_reach_the_source_has_a_next_step()
     {
         using var directory = new TemporaryDirectory();
-        var (port, logctl) = (Ports.Free(1, 2, 3, 4), new Logctl().In(directory.Path));
+        var (port, logctl) = (Ports.Free([.. SecurityFiles.PortOffsets, 3, 4]), new Logctl().In(directory.Path));
         var move = $"migrate rabbitmq --from amqp://admin:wrong@127.0.0.1 --to amqp://127.0.0.1:1 --from-api https://127.0.0.1:{port + 4}";
         (await logctl.RunAsync(move)).Failed(1, "name its address with --from-api");
 

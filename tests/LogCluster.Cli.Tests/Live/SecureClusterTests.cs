@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Confluent.Kafka;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Harness.Clients;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -9,7 +10,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
 {
     private readonly TemporaryDirectory _directory = new();
     private readonly List<BrokerProcess> _nodes = [];
-    private readonly int _port = Ports.Free();
+    private readonly int _port = Ports.Free(SecurityFiles.PortOffsets);
 
     private string Address => $"127.0.36.1:{_port}";
 

@@ -6,6 +6,9 @@ public sealed class SecurityFiles(string directory)
     public const string User = "application";
     public const string Password = "only-for-tests";
 
+    /// <summary>How far the other ports of a node are from <c>--port</c>, for <see cref="Ports.Free"/>.</summary>
+    public static IEnumerable<int> PortOffsets => [1, 2, 372];
+
     public string AdminProperties => Path.Combine(directory, "admin.properties");
 
     public Dictionary<string, string> UserLogin => StockClient.ScramLogin(Path.Combine(directory, "ca.pem"), User, Password);

@@ -8,7 +8,7 @@ namespace LogCluster.Interop.Amqp;
 public sealed class SecuredAmqpTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-amqps-").FullName;
-    private readonly int _port = Ports.Free(1, 2, 3);
+    private readonly int _port = Ports.Free([.. SecurityFiles.PortOffsets, 3]);
 
     [Fact]
     public async Task A_SCRAM_user_works_over_TLS_until_the_rights_are_revoked()

@@ -325,7 +325,12 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     {
         await using var release = await Release.InstallAsync("sealed", 32240, "--set", $"{ChartTests.Secured},controllers.replicas=3");
         await Helm.Run("test", "sealed").RunAsync();
-        Assert.Contains("shop", await Release.KubectlAsync("exec", "sealed-0", "--", "logctl", "users", "list"), StringComparison.Ordinal);
+        Assert.Contains("shop", await LogctlAsync("users list"), StringComparison.Ordinal);
+        // The values name no bucket, and the other two points depend on the machines.
+        var report = await LogctlAsync("cluster check --skip backup,disks,health");
+        Assert.DoesNotContain("warning", report, StringComparison.Ordinal);
+
+        static Task<string> LogctlAsync(string typed) => Release.KubectlAsync(["exec", "sealed-0", "--", "logctl", .. typed.Split(' ')]);
     }
 
     [KubernetesFact(Needs.NodePorts)]

@@ -11,6 +11,9 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
 {
     public const string DebianConfiguration = "/etc/logcluster";
 
+    /// <summary>From the port for clients to that for metrics: the usual 9464 beside 9092.</summary>
+    public const int MetricsPortOffset = 372;
+
     private const string DebianData = "/var/lib/logcluster";
 
     private readonly string _password = NewPassword.Generate();
@@ -90,6 +93,9 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             ssl.keystore.location={PathOnNode($"node-{id}/node.pem")}
             ssl.truststore.type=PEM
             ssl.truststore.location={PathOnNode("ca.pem")}
+
+            # Health and metrics. Those of the node itself need no login, so keep this port inside your network.
+            logcluster.http.listener=https://{Addresses([host], port + MetricsPortOffset)}
 
             # All other users may do only what ACLs allow.
             authorizer.class.name={AccessPolicy.ClassName}

@@ -15,7 +15,7 @@ internal static class SecurityCommand
         var directory = new Argument<string>("directory") { Description = "Where the files go. It must be new or empty." };
         var hosts = Parameter.WithValue<string>("--hosts", "HOST,...", "The name or address of each node.").ByDefault("localhost");
         var port = Parameter
-            .WithValue<int>("--port", "PORT", "For clients. The nodes use the next two among themselves.")
+            .WithValue<int>("--port", "PORT", "For clients. Nodes use the next two, and metrics PORT+372.")
             .ByDefault(Bootstrap.DefaultPort);
         var debian = new Option<bool>("--debian")
         {
@@ -34,8 +34,9 @@ internal static class SecurityCommand
             debian,
         }.WithChange(common, context =>
         {
-            if (context.Get(port) is < 1 or > ushort.MaxValue - 2)
-                throw new WrongCommandLineException("--port must be between 1 and 65533.");
+            const int PortMax = ushort.MaxValue - SecureCluster.MetricsPortOffset;
+            if (context.Get(port) is < 1 or > PortMax)
+                throw new WrongCommandLineException($"--port must be between 1 and {PortMax}.");
             var root = Path.GetFullPath(Path.Combine(".", context.Get(directory)));
             var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port), context.Get(debian));
             if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
