@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.KafkaApi.Requests;

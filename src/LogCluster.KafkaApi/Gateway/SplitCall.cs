@@ -116,8 +116,8 @@ internal sealed class SplitCall<TRequest, TResponse>(
     }
 
     /// <summary>
-    /// Calls that each hold one response, and wait for memory for the next, would wait for each other. So of those that hold one, one call of
-    /// each user at a time may exceed the budget. Call it when all parts have been forwarded.
+    /// Calls that each hold one response, and wait for memory for the next, would wait for each other. So of those that hold one, one call
+    /// of each user at a time may exceed the budget. Call it when all parts have been forwarded.
     /// </summary>
     public void EnsureProgress(List<Part<TRequest, TResponse>> parts)
     {

@@ -113,7 +113,7 @@ internal sealed class Attachment : ILinkReceiver
 
     public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
 
-    /// <summary>A new leader waits for it, so its pauses between attempts begin anew. From any thread.</summary>
+    /// <summary>A new leader waits for it, so it ends its pause between two attempts. From any thread.</summary>
     public void Hurry() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
 
     public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);

@@ -22,7 +22,9 @@ internal sealed record NamedCluster(string Context, string ImageRepository, stri
         return new(context, string.Join(':', image[..^1]), image[^1], Variable("KUBE_NODE_ADDRESS"));
     }
 
-    /// <summary>Creates the namespace, and points helm and kubectl at it. They get a copy of the context, so the user's file stays.</summary>
+    /// <summary>
+    /// Creates the namespace, and points helm and kubectl at it. They get a copy of the context, so the user's file stays.
+    /// </summary>
     public async Task EnterAsync(string kubeconfig)
     {
         Assert.True(ImageRepository.Length > 0 && !ImageTag.Contains('/', StringComparison.Ordinal), "Set KUBE_IMAGE to REPOSITORY:TAG.");
