@@ -323,14 +323,20 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     [KubernetesFact]
     public async Task A_new_cluster_is_secured_from_its_first_start()
     {
-        await using var release = await Release.InstallAsync("sealed", 32240, "--set", $"{ChartTests.Secured},controllers.replicas=3");
+        const string Outside = "listeners[1].host=localhost,listeners[1].tls=true,listeners[1].authentication=scram";
+        await using var release = await Release.InstallAsync(
+            "sealed",
+            32240,
+            "--set",
+            $"{ChartTests.Secured},{Outside},controllers.replicas=3"
+        );
         await Helm.Run("test", "sealed").RunAsync();
-        Assert.Contains("shop", await LogctlAsync("users list"), StringComparison.Ordinal);
-        // The values name no bucket, and the other two points depend on the machines.
-        var report = await LogctlAsync("cluster check --skip backup,disks,health");
-        Assert.DoesNotContain("warning", report, StringComparison.Ordinal);
+        Assert.Contains("shop", await Logctl("users list").OutputAsync(), StringComparison.Ordinal);
+        // The values name no bucket, and the disks are those of the machines.
+        var report = await Wait.ForAsync(Logctl("cluster check --skip backup,disks").TryAsync, result => result.ExitCode == 0);
+        Assert.DoesNotContain("warning", report.Output, StringComparison.Ordinal);
 
-        static Task<string> LogctlAsync(string typed) => Release.KubectlAsync(["exec", "sealed-0", "--", "logctl", .. typed.Split(' ')]);
+        static Tool Logctl(string typed) => Helm.Kubectl(["exec", "sealed-0", "--", "logctl", .. typed.Split(' ')]);
     }
 
     [KubernetesFact(Needs.NodePorts)]
