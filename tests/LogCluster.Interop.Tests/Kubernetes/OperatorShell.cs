@@ -49,9 +49,14 @@ internal sealed class OperatorShell : IAsyncDisposable
                 .Line.Replace("--namespace default", $"--namespace {Namespace}", StringComparison.Ordinal)
                 .Replace(ImageOfPages, KubernetesCluster.Named?.ImageValues ?? ImageOfPages, StringComparison.Ordinal)
                 .Replace("REGISTRY/", "", StringComparison.Ordinal);
-            var (exitCode, output, _) = await Bash(typed).WithErrorsInOutput().TryAsync();
+            // kubectl exec carries stdout and stderr apart, so either may arrive first.
+            var tool = typed.StartsWith("kubectl exec", StringComparison.Ordinal) ? Bash(typed) : Bash(typed).WithErrorsInOutput();
+            var (exitCode, results, errors) = await tool.TryAsync();
+            var output = results + errors;
             Assert.True(exitCode == 0, $"{typed}\n{output}");
-            var isShown = step.Shows(output.Replace(Namespace, "default", StringComparison.Ordinal), masksNumbers: true);
+            var isShown = new[] { output, errors + results }.Any(order =>
+                step.Shows(order.Replace(Namespace, "default", StringComparison.Ordinal), masksNumbers: true)
+            );
             Assert.True(isShown || !compares, $"{typed} printed\n{output}But {page} shows\n{step.Shown}");
             printed.Add(output);
         }
