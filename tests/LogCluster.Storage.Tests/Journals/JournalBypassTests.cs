@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
