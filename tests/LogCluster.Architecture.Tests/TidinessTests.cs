@@ -75,7 +75,7 @@ public sealed class TidinessTests
     public void Only_the_entry_of_CI_names_the_folder_beside_the_clone()
     {
         var folder = AcrossLines(
-            """\.\.[/"',\s]+shared\b|\bshared(?:/|["'],\s*["'])(?:peers|reference|golden|design|cases)\b""",
+            """\.\.(?:/|["'],\s*["'])shared\b|\bshared(?:/|["'],\s*["'])(?:peers|reference|golden|design|cases)\b""",
             RegexOptions.None
         );
         Assert.Equal([".ci/run"], Repository.Files.Where(file => folder.IsMatch(File.ReadAllText(file))).Select(Repository.Relative));
