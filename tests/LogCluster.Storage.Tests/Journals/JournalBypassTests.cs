@@ -1,6 +1,3 @@
-using LogCluster.Records;
-using LogCluster.Simulation.Disk;
-using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;
 
 namespace LogCluster.Storage.Tests.Journals;
