@@ -30,7 +30,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
                 return hasRoom ? Timeout.InfiniteTimeSpan : FullInterval;
             }));
         _ = runtime.Loops.RunAsync("journal bypass", () =>
-            RunAsync(_bypasses, () => directory.Journal.Bypass.TryFlush() ? Timeout.InfiniteTimeSpan : FullInterval)
+            RunAsync(_bypasses, () => directory.Journal.Bypass.TryFlush(runtime.Time) ? Timeout.InfiniteTimeSpan : FullInterval)
         );
         _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_upkeeps, () =>
             {

@@ -408,8 +408,14 @@ internal sealed class QueueLeader
         switch (request.Body)
         {
             case QueueInquiry inquiry:
-                var counts = new QueueCounts { Messages = _store.Drive(window => window.ReadyCount), Consumers = _consumers.ConsumerCount };
-                var isDone = !inquiry.Purges || await PurgeAsync(counts);
+                // A queue that may have confirmed messages must not seem empty, or purged.
+                var uncertainCount = _store.UncertainCount;
+                var counts = new QueueCounts
+                {
+                    Messages = uncertainCount + _store.Drive(window => window.ReadyCount),
+                    Consumers = _consumers.ConsumerCount,
+                };
+                var isDone = !inquiry.Purges || (uncertainCount == 0 && await PurgeAsync(counts));
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
                 _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;

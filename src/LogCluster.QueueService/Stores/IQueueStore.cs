@@ -15,6 +15,11 @@ internal interface IQueueStore
     /// <summary>Channels may hold messages that a former leader has delivered.</summary>
     bool HadLeader { get; }
 
+    /// <summary>
+    /// The messages that a former leader may have confirmed, and that this one cannot read before its followers have fetched.
+    /// </summary>
+    long UncertainCount => 0;
+
     /// <summary>Its log is on a disk that is short of space.</summary>
     bool IsShortOfSpace => false;
 

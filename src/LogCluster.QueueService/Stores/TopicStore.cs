@@ -25,6 +25,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public bool HadLeader => share.InheritedEndOffset >= 0;
 
+    public long UncertainCount => Math.Max(0, share.InheritedEndOffset - share.Source.HighWatermark.Current);
+
     /// <summary>After a failed open: another load would fail too.</summary>
     public bool LacksState => !share.NeedsSuccessor;
 
@@ -45,10 +47,13 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         _wake = wake;
         if (!await share.AttachConsumersAsync(wake))
             return false;
-        if (Drive(window => window.Settings.Scan.PriorityMax) == 0)
+
+        // A new leader's high watermark may be behind that of the former one for a moment (KIP-207).
+        var highWatermark = share.Source.HighWatermark;
+        await highWatermark.WaitForAsync(share.InheritedEndOffset, TimeSpan.FromSeconds(1));
+        if (IsClosed || Drive(window => window.Settings.Scan.PriorityMax) == 0)
             return true;
         // The most urgent message may be the last one, and channels may claim all that the former leader has committed.
-        var highWatermark = share.Source.HighWatermark;
         while (highWatermark.Current < share.InheritedEndOffset && !IsClosed)
             await highWatermark.WaitForAsync(share.InheritedEndOffset, TimeSpan.FromSeconds(1));
         var endOffset = highWatermark.Current;

@@ -227,6 +227,9 @@ public sealed class Partition
 
     private void OnSynced()
     {
+        // After a failed flush a follower appends nothing more, so nothing else would notice it.
+        if (Log.IsFailed)
+            Faults.ReportFailure();
         lock (_lock)
         {
             AdvanceHighWatermark();

@@ -6,24 +6,31 @@ namespace LogCluster.Storage.Journals;
 /// </summary>
 public sealed class JournalBypass
 {
+    /// <summary>Each log waits for the flushes of all before it. When those would take longer than this, the journal is faster.</summary>
+    private const double RoundMsMax = 15;
+
     private readonly Lock _lock = new();
     private HashSet<IJournaledLog> _waiting = [];
+    private int _flushingCount;
+
+    /// <summary>The moving average of the time for one log. It begins with that of a network volume.</summary>
+    private double _flushMs = 2;
 
     /// <summary>To write so many bytes a second time costs about as much as one more flush.</summary>
     internal static int BytesMin => Knob.Of(64 << 10, name: "BypassBytesMin");
 
-    /// <summary>Each log waits for the flushes of all before it. So with more of them the journal is faster.</summary>
-    private static int BypassingLogsMax => Knob.Of(128);
+    private static int BypassingLogsMax => Knob.Of(32);
 
     /// <summary>Called when <see cref="TryFlush"/> is due. Runs within locks, so it may only take a note.</summary>
     public Action? FlushDue { get; set; }
 
+    /// <summary>Always true for the first log, so a disk that has been slow is measured again.</summary>
     internal bool HasRoom
     {
         get
         {
             lock (_lock)
-                return _waiting.Count < BypassingLogsMax;
+                return _waiting.Count + _flushingCount < Math.Min(BypassingLogsMax, RoundMsMax / _flushMs);
         }
     }
 
@@ -36,11 +43,11 @@ public sealed class JournalBypass
     }
 
     /// <summary>Flushes and notifies the logs that wait. False if a later call must try some of them again.</summary>
-    public bool TryFlush()
+    public bool TryFlush(TimeProvider time)
     {
         HashSet<IJournaledLog> logs;
         lock (_lock)
-            (logs, _waiting) = (_waiting, []);
+            (logs, _waiting, _flushingCount) = (_waiting, [], _waiting.Count);
 
         // The disk writes the other logs while this thread waits for the first.
         foreach (var log in logs.Skip(1))
@@ -49,7 +56,11 @@ public sealed class JournalBypass
         var postponed = new List<IJournaledLog>();
         foreach (var log in logs)
         {
-            if (log.TryFlush())
+            var startedAt = time.GetTimestamp();
+            var isDone = log.TryFlush();
+            lock (_lock)
+                (_flushingCount, _flushMs) = (_flushingCount - 1, ((7 * _flushMs) + time.GetElapsedTime(startedAt).TotalMilliseconds) / 8);
+            if (isDone)
                 log.OnSynced();
             else
                 postponed.Add(log);

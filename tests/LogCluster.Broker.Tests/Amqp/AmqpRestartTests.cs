@@ -62,6 +62,29 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
+    public void A_queue_does_not_seem_empty_while_its_new_leader_waits_for_a_follower()
+    {
+        using var cluster = AmqpNodes.Three();
+        var (staying, dying) = (cluster.ActiveController(), (cluster.ActiveController() % 3) + 1);
+        cluster.RunAmqp(staying, async channel =>
+        {
+            var queues = new List<string>();
+            for (var i = 0; i < 12; i++)
+                queues.Add(await channel.DeclareAsync($"q{i}"));
+            await Task.WhenAll(queues.Select(queue => channel.FillAsync(queue, "confirmed")));
+            cluster.Kill(dying);
+            while (!cluster.Image.Brokers[new(dying)].IsFenced)
+                await cluster.Delay(TimeSpan.FromMilliseconds(1));
+            cluster.Machine(6 - staying - dying).Pause(TimeSpan.FromSeconds(3));
+
+            var counters = await Task.WhenAll(queues.Select(_ => channel.Client.OpenAsync()));
+            Assert.All(await Task.WhenAll(counters.Zip(queues, (counter, queue) => counter.CountAsync(queue))), count =>
+                Assert.Equal(1, count)
+            );
+        });
+    }
+
+    [Fact]
     public void A_client_that_declares_before_each_publish_stops_waiting_for_replicas_but_a_count_still_does()
     {
         using var cluster = AmqpNodes.Three();

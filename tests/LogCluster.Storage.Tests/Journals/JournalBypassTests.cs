@@ -6,6 +6,7 @@ public sealed class JournalBypassTests
 {
     private static readonly string Large = new('x', 70_000);
     private readonly JournaledDirectory _test = new();
+    private readonly HandClock _clock = new();
     private readonly PartitionLog _log;
 
     public JournalBypassTests()
@@ -27,7 +28,7 @@ public sealed class JournalBypassTests
 
         _test.Sync();
         Assert.Equal((1, 1), (_log.Journal.AcknowledgeableOffset, other.Journal.AcknowledgeableOffset));
-        Assert.True(_test.Directory.Journal.Bypass.TryFlush());
+        Assert.True(_test.Directory.Journal.Bypass.TryFlush(_clock));
         Assert.Equal(3, _log.Journal.AcknowledgeableOffset);
 
         _test.Sync();
@@ -69,7 +70,7 @@ public sealed class JournalBypassTests
 
         _test.Sync();
         Assert.Equal(0, _log.Journal.AcknowledgeableOffset);
-        _test.Directory.Journal.Bypass.TryFlush();
+        _test.Directory.Journal.Bypass.TryFlush(_clock);
         _test.Sync();
         Assert.Equal(3, _log.Journal.AcknowledgeableOffset);
         _test.CrashAndReopen();
@@ -82,10 +83,29 @@ public sealed class JournalBypassTests
         for (var i = 0; i < 50; i++)
             _test.Append(_log, value: Large[..16_000]);
 
-        _test.Directory.Journal.Bypass.TryFlush();
+        _test.Directory.Journal.Bypass.TryFlush(_clock);
         _test.Sync();
         Assert.Equal(50, _log.Journal.AcknowledgeableOffset);
         Assert.InRange(JournalBytes, 1, Large.Length);
+    }
+
+    [Theory]
+    [InlineData(0, 20)]
+    [InlineData(6, 3)]
+    [InlineData(100, 1)]
+    public void The_longer_a_flush_takes_the_fewer_logs_bypass_the_journal(int flushMs, int expectedCount)
+    {
+        var logs = Enumerable.Range(2, 20).Select(length => _test.Log(new string('t', length))).ToList();
+        logs.ForEach(log => log.Config = _log.Config);
+        _test.Disk.Faults.Flushing = path => _clock.NowMs += path.EndsWith(".log", StringComparison.Ordinal) ? flushMs : 0;
+        for (var round = 0; round < 8; round++)
+        {
+            _test.Directory.Journal.Bypass.TryFlush(_clock);
+            logs.ForEach(log => _test.Append(log, value: Large));
+            _test.Sync();
+        }
+
+        Assert.Equal(expectedCount, logs.Count(log => log.Journal.AcknowledgeableOffset < log.LogEndOffset));
     }
 
     private void FlushWhile(Action meanwhile)
@@ -95,6 +115,6 @@ public sealed class JournalBypassTests
             _test.Disk.Faults.Flushing = null;
             meanwhile();
         };
-        Assert.True(_test.Directory.Journal.Bypass.TryFlush());
+        Assert.True(_test.Directory.Journal.Bypass.TryFlush(_clock));
     }
 }

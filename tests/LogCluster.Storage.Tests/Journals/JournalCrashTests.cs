@@ -122,7 +122,7 @@ public sealed class JournalCrashTests
                     break;
                 case 6 or 7:
                     _directory!.MaintainJournal();
-                    _directory.Journal.Bypass.TryFlush();
+                    _directory.Journal.Bypass.TryFlush(new HandClock());
                     // A crash fails the log that it interrupts, and the maintenance goes on with the others.
                     if (_logs.Any(each => each.Log!.IsFailed))
                         throw new SimulatedDiskCrashException();

@@ -78,3 +78,13 @@ internal sealed class JournaledDirectory
         Reopen();
     }
 }
+
+/// <summary>A clock that moves only when a test moves it.</summary>
+internal sealed class HandClock : TimeProvider
+{
+    public long NowMs { get; set; }
+
+    public override long TimestampFrequency => 1_000;
+
+    public override long GetTimestamp() => NowMs;
+}

@@ -49,7 +49,7 @@ public sealed class JournalLink : IJournaledLog
     /// <summary>Why <see cref="AcknowledgeableOffset"/> cannot advance now, such as a full disk; null while the journal can grow.</summary>
     public IOException? Shortage => _journal?.Shortage;
 
-    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced because more became durable.</summary>
+    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced, or a flush for that has failed the log.</summary>
     public Action? Synced { get; set; }
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
@@ -63,7 +63,7 @@ public sealed class JournalLink : IJournaledLog
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            // The users of a log notice when it has failed or is closed.
+            // The owner of a failed log learns of that by the next call of Synced.
             return !_log.IsUsable;
         }
     }
