@@ -15,6 +15,9 @@ public interface IDialer
     /// <summary>Opens a connection. Throws <see cref="IOException"/>, also when cancelled: see <see cref="ConnectFailures"/>.</summary>
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
 
+    /// <summary>Lets the other work of the event loop go first. Call it there, before a costly step.</summary>
+    Task GiveWayAsync() => Task.CompletedTask;
+
     /// <summary>
     /// Runs code that mostly waits for frames on the event loop of the network, where a frame needs no second thread. It starts after this
     /// call has returned, or on another thread.

@@ -28,9 +28,11 @@ internal static class PoolThreads
     /// <summary>Starts the threads of the pool, and the watcher. Call it once, before the node starts.</summary>
     public static void Reserve()
     {
-        var working = Math.Min(Environment.ProcessorCount, ProcessorsMax);
-        var count = Math.Max(CountMin, ThreadPool.ThreadCount + CountAllowed(working + Step - ThreadPool.ThreadCount));
-        working = Math.Min(working, count);
+        var processors = Math.Min(Environment.ProcessorCount, ProcessorsMax);
+        var count = Math.Max(CountMin, ThreadPool.ThreadCount + CountAllowed(processors + Step - ThreadPool.ThreadCount));
+
+        // A journal and its bypass may both be waiting for the disk.
+        var working = Math.Min(processors + 1, count);
         GrowTo(count, working);
         // A lower maximum also lowers the number of threads that the pool wakes. The others sleep until it needs them.
         ThreadPool.SetMaxThreads(working, 1);

@@ -18,6 +18,8 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
 
     public Task RunOnLoopAsync(Func<Task> work) => Loop.Value.RunAsync(work);
 
+    public Task GiveWayAsync() => EventLoop.YieldAfterSlowCallbackAsync();
+
     public override IFrameListener Listen(PeerAddress address)
     {
         // Starts the loop while there are still free file descriptors.

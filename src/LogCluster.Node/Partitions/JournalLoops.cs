@@ -54,7 +54,12 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
             var known = wakes.Current;
             try
             {
-                await wakes.WaitForAsync(known + 1, turn());
+                var pause = turn();
+
+                // Loops that always have work must not keep all threads of the pool from timers and state machines.
+                if (wakes.Current > known)
+                    await Task.Yield();
+                await wakes.WaitForAsync(known + 1, pause);
             }
             catch (IOException) when (directory.IsOffline)
             {

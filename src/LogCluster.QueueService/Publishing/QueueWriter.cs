@@ -18,6 +18,9 @@ namespace LogCluster.QueueService.Publishing;
 /// </summary>
 internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCopy topology, AmqpContext node)
 {
+    /// <summary>Deliveries go before a larger batch. They take more turns of the loop than a write, and would fall behind.</summary>
+    private const int CostlyBatchBytes = 64 << 10;
+
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
 
@@ -53,6 +56,8 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     {
         while (NextBatch() is { } batch)
         {
+            if (batch.Sum(static publication => publication.Message.Bytes.Length) > CostlyBatchBytes)
+                await node.Runtime.Network.GiveWayAsync();
             var takenCount = await WriteAsync(batch);
             lock (_waiting)
                 batch.ForEach(_ => _waiting.Dequeue());

@@ -8,12 +8,13 @@ public sealed class JournalBypass
 {
     /// <summary>Each log waits for the flushes of all before it. When those would take longer than this, the journal is faster.</summary>
     private const double RoundMsMax = 15;
+    private const double FlushMsMin = 0.2;
 
     private readonly Lock _lock = new();
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;
 
-    /// <summary>The moving average of the time for one log. It begins with that of a network volume.</summary>
+    /// <summary>What a flush costs apart from its bytes. So it follows short flushes quickly, and long ones slowly.</summary>
     private double _flushMs = 2;
 
     /// <summary>To write so many bytes a second time costs about as much as one more flush.</summary>
@@ -59,7 +60,10 @@ public sealed class JournalBypass
             var startedAt = time.GetTimestamp();
             var isDone = log.TryFlush();
             lock (_lock)
-                (_flushingCount, _flushMs) = (_flushingCount - 1, ((7 * _flushMs) + time.GetElapsedTime(startedAt).TotalMilliseconds) / 8);
+                (_flushingCount, _flushMs) = (
+                    _flushingCount - 1,
+                    Math.Clamp(time.GetElapsedTime(startedAt).TotalMilliseconds, Math.Max(FlushMsMin, _flushMs / 2), _flushMs * 1.02)
+                );
             if (isDone)
                 log.OnSynced();
             else

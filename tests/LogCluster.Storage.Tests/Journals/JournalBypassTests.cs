@@ -98,7 +98,7 @@ public sealed class JournalBypassTests
         var logs = Enumerable.Range(2, 20).Select(length => _test.Log(new string('t', length))).ToList();
         logs.ForEach(log => log.Config = _log.Config);
         _test.Disk.Faults.Flushing = path => _clock.NowMs += path.EndsWith(".log", StringComparison.Ordinal) ? flushMs : 0;
-        for (var round = 0; round < 8; round++)
+        for (var round = 0; round < 50; round++)
         {
             _test.Directory.Journal.Bypass.TryFlush(_clock);
             logs.ForEach(log => _test.Append(log, value: Large));
