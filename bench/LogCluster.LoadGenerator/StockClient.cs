@@ -80,7 +80,9 @@ internal static class StockClient
             FetchQueueBackoffMs = 10,
         };
         using var consumer = new ConsumerBuilder<Ignore, byte[]>(config).Build();
-        consumer.Assign(new TopicPartitionOffset(topic, 0, Offset.Beginning));
+
+        // To look up the beginning, it may wait half a second for the leader.
+        consumer.Assign(new TopicPartitionOffset(topic, 0, 0));
         for (var i = 0L; i < count; i++)
         {
             if (consumer.Consume(Wait.LongPatience) is null)
