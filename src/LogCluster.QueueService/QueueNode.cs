@@ -152,8 +152,12 @@ public sealed class QueueNode : ILinkReceiver
             case QueueAppend append:
                 _leaders.Post(append.Queue, 0, message);
                 break;
-            case QueueReport report:
-                (_gateway.Addresses.Find(report.Attachment) as Attachment)?.OnMessage(message);
+            case QueueReport report when _gateway.Addresses.Find(report.Attachment) is Attachment attachment:
+                attachment.OnMessage(message);
+                break;
+            case QueueReport:
+                // A leader that has paused may have read a late frame from before this node's restart, and now serves its channel.
+                _links.Announce(message.From);
                 break;
             case NodeSurvey survey:
                 _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _gateway, _leaders)));

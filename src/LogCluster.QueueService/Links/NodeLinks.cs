@@ -23,6 +23,13 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
 
     public void Send(NodeId to, IMessage message) => Post(to, callId: 0, message);
 
+    /// <summary>Makes sure that a node knows this node's current stream, and so takes all earlier ones for broken.</summary>
+    public void Announce(NodeId to)
+    {
+        if (to != node.Self && PeerOf(to).IsSilent)
+            Post(to, callId: 0, message: null);
+    }
+
     /// <summary>Null if the node cannot be reached or cannot serve the call. It may have carried it out all the same.</summary>
     public async Task<TResponse?> CallAsync<TResponse>(NodeId to, IMessage request)
         where TResponse : class

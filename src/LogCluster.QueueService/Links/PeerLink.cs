@@ -52,6 +52,16 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
 
     private long? PeerEpoch => node.Image.Brokers.GetValueOrDefault(peer)?.Epoch;
 
+    /// <summary>The peer has got no frame of the current stream yet, and none is on its way.</summary>
+    public bool IsSilent
+    {
+        get
+        {
+            lock (_sending)
+                return _sequence == 0 && _waiting.Count == 0;
+        }
+    }
+
     /// <summary>A peer that has sent something may wait for a lost message, so even an empty frame must tell it of the break.</summary>
     private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
 

@@ -1,3 +1,7 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -82,6 +86,55 @@ public sealed class AmqpRestartTests
                 Assert.Equal(1, count)
             );
         });
+    }
+
+    [Fact]
+    public void A_late_frame_from_before_the_restart_of_a_node_leaves_no_consumer_behind()
+    {
+        const sbyte UpdateKind = 9;
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, channel => channel.DeclareAsync("mine", exclusive: true));
+        var hub = LeaderOf("__amqp_topology");
+        cluster.RunAmqp(hub, async channel =>
+        {
+            var queue = await channel.DeclareAsync("q");
+            while (LeaderOf($"{queue}-queue") == hub)
+                queue = await channel.DeclareAsync($"{queue}q");
+            await channel.FillAsync(queue, "job");
+            var leader = LeaderOf($"{queue}-queue");
+            Assert.True(Uuid.TryParse(QueueResources.QueueIdOf(ConfigResource.Topic($"{queue}-queue"), cluster.Image)!, out var id));
+            var update = new QueueUpdate
+            {
+                Queue = id,
+                Attachment = new(7),
+                Epoch = 1,
+                State = new() { Consumers = [new() { Id = 1 }] },
+                Credits =
+                [
+                    new()
+                    {
+                        Consumer = 1,
+                        CountMax = 9,
+                        BytesMax = 9_999,
+                    },
+                ],
+            };
+            var frame = new LinkFrame
+            {
+                Sender = 6 - hub - leader,
+                Entries = [new() { Kind = UpdateKind, Body = VersionPrefix.Encode(update) }],
+            };
+            using var late = await cluster.ConnectAsync(leader);
+
+            await late.CallAsync(new ReadShareGroupStateSummaryRequest { AmqpFrame = VersionPrefix.Encode(frame) }, 1);
+
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            Assert.Equal(0, await channel.CountAsync(queue));
+            await cluster.Delay(TimeSpan.FromSeconds(12));
+            Assert.Equal(["job"], await channel.DrainAsync(queue));
+        });
+
+        int LeaderOf(string topic) => cluster.Image.FindTopic(topic)!.Partitions[0].Leader.Value;
     }
 
     [Fact]

@@ -123,7 +123,8 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
             // The target stays stuck from the upgrade to the way back, so each program finds the waiting letters of the other one.
             if (roll == 2)
             {
-                fourth.Resume();
+                // If it only resumed, 0.9.0 could read the late frames of nodes that have restarted, and deliver to their dead channels.
+                await fourth.RestartAsync(killed: true);
                 await load.WaitForTargetsAsync();
             }
 
