@@ -59,6 +59,7 @@ public sealed class Partition
         Faults = new ReplicaFaults(this, context);
         Reading = new PartitionReads(this, context);
         log.Journal.Synced = OnSynced;
+        log.Journal.FlushFailed = Faults.ReportFailure;
         lock (_lock)
             StartEpoch(leadership);
     }
@@ -227,9 +228,6 @@ public sealed class Partition
 
     private void OnSynced()
     {
-        // After a failed flush a follower appends nothing more, so nothing else would notice it.
-        if (Log.IsFailed)
-            Faults.ReportFailure();
         lock (_lock)
         {
             AdvanceHighWatermark();

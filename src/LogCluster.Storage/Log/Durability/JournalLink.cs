@@ -49,8 +49,13 @@ public sealed class JournalLink : IJournaledLog
     /// <summary>Why <see cref="AcknowledgeableOffset"/> cannot advance now, such as a full disk; null while the journal can grow.</summary>
     public IOException? Shortage => _journal?.Shortage;
 
-    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced, or a flush for that has failed the log.</summary>
+    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced because more became durable.</summary>
     public Action? Synced { get; set; }
+
+    /// <summary>
+    /// Called without a lock when a flush of the bypass has failed the log. A follower then appends nothing that would show it.
+    /// </summary>
+    public Action<Exception>? FlushFailed { get; set; }
 
     void IJournaledLog.OnSynced() => Synced?.Invoke();
 
@@ -63,7 +68,8 @@ public sealed class JournalLink : IJournaledLog
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            // The owner of a failed log learns of that by the next call of Synced.
+            if (_log.IsFailed)
+                FlushFailed?.Invoke(e);
             return !_log.IsUsable;
         }
     }
