@@ -6,6 +6,7 @@ const { setTimeout: pause } = require('timers/promises')
 
 const PATIENCE_MS = 20000
 const PAUSE_MS = 50
+const PASSING = ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_LOAD_IN_PROGRESS']
 const input = createInterface({ input: process.stdin })
 const lines = input[Symbol.asyncIterator]()
 
@@ -22,7 +23,7 @@ exports.eventually = async check => {
     try {
       return await check()
     } catch (error) {
-      if (!(error instanceof AssertionError || error.type === 'UNKNOWN_TOPIC_OR_PARTITION') || Date.now() > end) throw error
+      if (!(error instanceof AssertionError || PASSING.includes(error.type)) || Date.now() > end) throw error
     }
   }
 }

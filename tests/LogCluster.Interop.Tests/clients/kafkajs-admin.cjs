@@ -26,7 +26,8 @@ async function main([bootstrap, nodes]) {
   await call('setOffsets', () => admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions: [{ partition: 0, offset: '3' }] }))
   await call('fetchOffsets', async () => assert.equal((await admin.fetchOffsets({ groupId: GROUP, topics: [TOPIC] }))[0].partitions.find(p => p.partition === 0).offset, '3'))
   await call('resetOffsets', () => admin.resetOffsets({ groupId: GROUP, topic: TOPIC, earliest: true }))
-  await call('listGroups', async () => assert((await admin.listGroups()).groups.some(group => group.groupId === GROUP)))
+  // The client gives up if any coordinator still loads its groups.
+  await call('listGroups', () => eventually(async () => assert((await admin.listGroups()).groups.some(group => group.groupId === GROUP))))
   await call('describeGroups', async () => assert.equal((await admin.describeGroups([GROUP])).groups[0].state, 'Empty'))
   await call('deleteGroups', () => admin.deleteGroups([GROUP]))
   const resource = { type: ConfigResourceTypes.TOPIC, name: TOPIC }

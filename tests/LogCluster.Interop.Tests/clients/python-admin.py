@@ -8,7 +8,7 @@ import time
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient, NewPartitions, NewTopic
-from kafka.errors import KafkaConnectionError, NoError
+from kafka.errors import GroupLoadInProgressError, KafkaConnectionError, NoError
 
 TOPIC = 'python-admin'
 GROUP = 'python-admin-group'
@@ -35,12 +35,16 @@ def eventually(check):
 
 
 def again(call, *arguments):
-    """The client finds only with the next call that a node ended its connection, and gives that call up."""
-    for _ in range(nodes):
+    """The client gives up a call if it finds that a node ended its connection, or if a coordinator still loads its groups."""
+    end, losses = time.monotonic() + PATIENCE_S, 0
+    while losses < nodes and time.monotonic() < end:
         try:
             return call(*arguments)
         except KafkaConnectionError as error:
             print(error, file=sys.stderr)
+            losses += 1
+        except GroupLoadInProgressError:
+            time.sleep(PAUSE_S)
     return call(*arguments)
 
 
