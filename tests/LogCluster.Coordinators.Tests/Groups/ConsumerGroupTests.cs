@@ -230,6 +230,21 @@ public sealed class ConsumerGroupTests
     }
 
     [Fact]
+    public void The_next_coordinator_finishes_the_rebalance_of_a_downgrade()
+    {
+        var modern = Join("a");
+        var classic = Replies.Result(_groups.BeginJoinNew());
+        Beat(2, modern);
+        classic = Rejoin(classic);
+        Assert.Equal(2, SyncedCount(classic));
+        modern.Heartbeat(-1);
+        _groups.FailOver();
+        _groups.Pass(100);
+        Assert.Equal(ErrorCode.RebalanceInProgress, _groups.Heartbeat(classic));
+        Assert.Equal(classic.MemberId, Rejoin(classic).Leader);
+    }
+
+    [Fact]
     public void An_upgrade_leaves_classic_members_their_partitions_until_they_join_again()
     {
         var classic = Replies.Result(_groups.BeginJoinNew());

@@ -11,6 +11,8 @@ internal static class Rebalances
     /// <summary>A rebalance that waits longer for its members names them in the log.</summary>
     private const int ReportedWaitMs = 5_000;
 
+    public static readonly RebalanceReason AfterDowngrade = new(RebalanceCause.Downgraded, "only members of the classic protocol are left");
+
     public static void PrepareOrComplete(ClassicGroup group, RebalanceReason reason, GroupDecisionBuilder decision)
     {
         if (group.CanRebalance)

@@ -49,21 +49,28 @@ internal static class Sessions
             Rebalances.CompleteJoin(group, decision);
     }
 
-    /// <summary>Gives every member a full session to send a heartbeat. A group above the current size limit has to rebalance.</summary>
+    /// <summary>Gives every member a full session to send a heartbeat. A group that cannot stay as it is rebalances.</summary>
     public static void Resume(ClassicGroup group, GroupDecisionBuilder decision)
     {
         foreach (var member in group.Members)
             Sessions.Restart(group, member, decision.Settings.Rules.SessionAfterLoadingMs(member), decision);
-        if (group.Members.Count <= decision.Settings.SizeMax)
+        if (ReasonToRebalance(group, decision) is null)
             return;
         decision.Schedule(
             0,
             () => group.GroupEndOffset,
             later =>
             {
-                if (group.State == ClassicGroupState.Stable)
-                    Rebalances.Prepare(group, new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size"), later);
+                if (group.State == ClassicGroupState.Stable && ReasonToRebalance(group, later) is { } reason)
+                    Rebalances.Prepare(group, reason, later);
             }
         );
+    }
+
+    private static RebalanceReason? ReasonToRebalance(ClassicGroup group, GroupDecisionBuilder decision)
+    {
+        if (group.Members.Count > decision.Settings.SizeMax)
+            return new(RebalanceCause.GroupTooLarge, "the group has more members than group.max.size");
+        return group is { Members.Count: > 0, LeaderId: null } ? Rebalances.AfterDowngrade : null;
     }
 }

@@ -122,7 +122,8 @@ internal static class Migrations
         if (Downgrade(group, leaderId: null, decision) is not { } classic)
             return false;
         // One member has to learn that it leads, because the leader watches the topics from now on.
-        Rebalances.Prepare(classic, new(RebalanceCause.Downgraded, "only members of the classic protocol are left"), decision);
+        // Until then the record names none, which tells the next coordinator that partitions may lack a reader.
+        Rebalances.Prepare(classic, Rebalances.AfterDowngrade, decision);
         return true;
     }
 
@@ -140,9 +141,10 @@ internal static class Migrations
         var generation = group.Members.First().Epoch;
         if (!PolicyOf(decision.Context.Config).HasFlag(MigrationPolicy.Downgrade) || !group.Members.All(IsSettled))
             return null;
-        var draft = new ClassicGroup(group.Id) { Generation = generation, LeaderId = leaderId };
+        var draft = new ClassicGroup(group.Id) { Generation = generation };
         foreach (var member in group.Members)
             draft.Add(Downgraded(member, decision.Image));
+        draft.LeaderId = leaderId;
         draft.Protocol = ProtocolSelection.Select(draft.Members);
         decision.Apply([.. group.Tombstones(), GroupRecords.Group(draft, decision.WallClockMs, member => member.Assignment)]);
 
