@@ -1,6 +1,7 @@
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Simulation.Scenarios;
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Mistakes;
@@ -11,6 +12,12 @@ internal static class DataFiles
     private const string MetadataDirectory = "/__cluster_metadata-0/";
 
     public static bool IsMetadata(string path) => path.Contains(MetadataDirectory, StringComparison.Ordinal);
+
+    public static bool IsCheckpointOfLogs(string path) =>
+        Path.GetFileNameWithoutExtension(path)
+            is OffsetCheckpoint.RecoveryPointFile
+                or OffsetCheckpoint.LogStartFile
+                or OffsetCheckpoint.CleanerFile;
 
     public static bool IsLog(string path) => Has(path, ".log") && !IsMetadata(path);
 
