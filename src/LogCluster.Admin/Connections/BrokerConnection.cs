@@ -154,5 +154,6 @@ public sealed class BrokerConnection : IDisposable
 
     public void Dispose() => _client.Dispose();
 
-    private static ApiVersionsRequest Introduction(string name) => new() { ClientSoftwareName = name, ClientSoftwareVersion = "0.10.0" };
+    private static ApiVersionsRequest Introduction(string name) =>
+        new() { ClientSoftwareName = name, ClientSoftwareVersion = typeof(BrokerConnection).Assembly.GetName().Version!.ToString(3) };
 }
