@@ -181,6 +181,18 @@ public sealed partial class Connection : IDisposable
     /// <summary>How many more bytes of responses its user may hold now; 0 while others wait for that memory.</summary>
     public long ResponseRoomBytes => _responseBudget.IsExhausted ? 0 : _responseBudget.FreeBytes;
 
+    /// <summary>Its user holds more than two thirds of the responses that it may.</summary>
+    public bool IsResponseMemoryLow => _responseBudget.UsedBytes > 2 * _responseBudget.FreeBytes;
+
+    /// <summary>A stuck response closes it as soon as <see cref="IsResponseMemoryLow"/>, and not only when others wait.</summary>
+    public bool YieldsMemoryEarly { get; set; }
+
+    /// <inheritdoc cref="IFrameChannel.SentBytes"/>
+    public long SentBytes => _channel.SentBytes;
+
+    /// <summary>Completes when all responses that are due now have been sent, or the connection has broken.</summary>
+    public async ValueTask WaitUntilSentAsync() => await _completed.WaitForAsync(Volatile.Read(ref _started), Timeout.InfiniteTimeSpan);
+
     /// <summary>
     /// From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.
     /// </summary>

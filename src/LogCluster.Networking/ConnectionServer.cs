@@ -268,6 +268,11 @@ public sealed partial class ConnectionServer(
                 else if (watch.IsReceiving && watch.Stalled > current.RequestStallMax)
                     Close(connection, "its request stopped arriving");
                 else if (
+                    connection is { YieldsMemoryEarly: true, IsResponseMemoryLow: true }
+                    && connection.SlowSendTime > current.StallMaxWhenShort
+                )
+                    Close(connection, "memory is low and it does not read its responses");
+                else if (
                     awaitedBytes + connection.AwaitedByUserBytes > 0
                     && watch.Slow > current.StallMaxWhenShort
                     && connection.HeldBytes > 0

@@ -8,8 +8,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The links of one client connection. They open when first needed, and end with it, or when their broker is fenced. A client knows no
-/// other broker to turn to. So if this node stays cut off, it closes the connection, and the balancer may choose another. Thread-safe.
+/// The links of one client connection. They open when first needed, and end with it, or when their broker hangs or is fenced. A client
+/// knows no other broker to turn to. So if this node stays cut off, it closes the connection, and the balancer may choose another.
+/// Thread-safe.
 /// </summary>
 internal sealed partial class ClientLinks(GatewayNode node, Connection connection)
 {
@@ -79,12 +80,14 @@ internal sealed partial class ClientLinks(GatewayNode node, Connection connectio
         _end.Close();
     }
 
-    /// <summary>Ends the links to fenced brokers. Returns what this node cannot reach; null if all is well.</summary>
+    /// <summary>Ends the links to hanging and fenced brokers. Returns what this node cannot reach; null if all is well.</summary>
     private string? Review()
     {
         var trouble = IsSplit && node.Gate.IsInDoubt ? "the active controller" : null;
         foreach (var (broker, link) in Snapshot())
         {
+            if (IsSplit)
+                link.EndIfHanging(connection.Closing);
             if (!IsSplit && link.IsBroken)
                 connection.Dismiss();
             else if (link.IsOutdated)

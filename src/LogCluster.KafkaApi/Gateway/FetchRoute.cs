@@ -6,17 +6,21 @@ namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
 /// Splits a Fetch by leader. The gateway grants no session (KIP-227) and names no preferred replica. The partitions of a broker that is
-/// lost or late get NOT_LEADER_OR_FOLLOWER, so their consumer asks for the same offsets again.
+/// lost or late get NOT_LEADER_OR_FOLLOWER or are left out, so their consumer asks for the same offsets again.
 /// </summary>
 internal static class FetchRoute
 {
     private const int NoSessionEpoch = -1;
+    private const short SessionsVersion = 7;
 
     public static async Task<FetchResponse?> RunAsync(SplitCall<FetchRequest, FetchResponse> call)
     {
         var (request, quotas) = (call.Request, call.Node.Quotas);
         if (request.SessionEpoch is not (NoSessionEpoch or 0))
             return new() { ErrorCode = ErrorCode.FetchSessionIdNotFound };
+        // For one error kafkajs drops the whole response, and for one missing partition Java does. Only Java asks for a session.
+        var mayOmit = request.SessionEpoch == NoSessionEpoch && call.Context.Version >= SessionsVersion;
+        await call.Gateway.Allowance.PauseAsync();
         (request.SessionId, request.SessionEpoch, request.ForgottenTopicsData, request.RackId) = (0, NoSessionEpoch, [], "");
         var topics = request.Topics.SelectMany(topic =>
             call.ByLeader(
@@ -44,34 +48,44 @@ internal static class FetchRoute
         }
 
         await race.RunAsync(parts, request.MaxWaitMs, (_, _) => true, mayDropLate: true);
-        var responses = parts.ConvertAll(part => part.Response is { ErrorCode: ErrorCode.None } given ? given : Lost(part.Request));
-        quotas.ChargeFetched(call.Payer, Trim(responses, bytesMax, isInDebt: quotas.HasFetchDebt(call.Payer)));
+        var omitsLost = mayOmit && parts.Exists(part => part.Response is not null);
+        var responses = parts.ConvertAll(part =>
+            part.Response is { ErrorCode: ErrorCode.None } given ? given : Lost(omitsLost ? [] : part.Request.Topics)
+        );
+        var partitions = responses.SelectMany(one => one.Responses).SelectMany(topic => topic.Partitions).ToList();
+        Trim(partitions, bytesMax, isInDebt: quotas.HasFetchDebt(call.Payer));
+        var inMemory = partitions.FindAll(one => one.Records.Region is null);
+        if (!call.Gateway.Allowance.Admit(BytesOf(inMemory)))
+            inMemory.ForEach(DropRecords);
+        quotas.ChargeFetched(call.Payer, BytesOf(partitions));
         return responses.Join(one => one.Responses, topic => (topic.Topic, topic.TopicId), topic => topic.Partitions);
     }
 
-    /// <summary>Each broker may exceed its limit by one batch, but the whole only by its first. Returns the bytes that remain.</summary>
-    private static long Trim(List<FetchResponse> responses, int bytesMax, bool isInDebt)
+    /// <summary>Each broker may exceed its limit by one batch, but the whole only by its first.</summary>
+    private static void Trim(List<FetchResponse.PartitionData> partitions, int bytesMax, bool isInDebt)
     {
         var bytes = 0L;
-        foreach (var partition in responses.SelectMany(one => one.Responses).SelectMany(topic => topic.Partitions))
+        foreach (var partition in partitions)
         {
             if (isInDebt || (bytes > 0 && bytes + partition.Records.Length > bytesMax))
-            {
-                partition.Records.Region?.Dispose();
-                partition.Records = RecordData.Empty;
-                partition.AbortedTransactions?.Clear();
-            }
-
+                DropRecords(partition);
             bytes += partition.Records.Length;
         }
-
-        return bytes;
     }
 
-    private static FetchResponse Lost(FetchRequest part) =>
+    private static long BytesOf(List<FetchResponse.PartitionData> partitions) => partitions.Sum(one => (long)one.Records.Length);
+
+    private static void DropRecords(FetchResponse.PartitionData partition)
+    {
+        partition.Records.Region?.Dispose();
+        partition.Records = RecordData.Empty;
+        partition.AbortedTransactions?.Clear();
+    }
+
+    private static FetchResponse Lost(List<FetchRequest.FetchTopic> topics) =>
         new()
         {
-            Responses = part.Topics.ConvertAll(topic => new FetchResponse.FetchableTopicResponse
+            Responses = topics.ConvertAll(topic => new FetchResponse.FetchableTopicResponse
             {
                 Topic = topic.Topic,
                 TopicId = topic.TopicId,

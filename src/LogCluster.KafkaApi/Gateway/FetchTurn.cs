@@ -26,7 +26,7 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
 
     public RequestRun Start(PooledBuffer frame, RequestUsage? usage)
     {
-        if (_fetch.IsCompleted)
+        if (_fetch.IsCompleted && !(IsFetch(frame) && connection.UnsentBytes > 0))
             return StartNow(frame, usage);
         var started = StartLaterAsync(frame, usage);
         return new(OrderedAsync(started), ResponseAsync(started));
@@ -50,10 +50,13 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
 
     private async Task<RequestRun> StartLaterAsync(PooledBuffer frame, RequestUsage? usage)
     {
+        // A client that does not read must not pile up records.
+        var sent = IsFetch(frame) ? connection.WaitUntilSentAsync() : default;
         if (!IsFetch(frame))
             Hurry();
         using (node.Time.CreateTimer(_ => Hurry(), null, OverlapMax, Timeout.InfiniteTimeSpan))
             await _fetch;
+        await sent;
         // The fetch may have used up a quota.
         if (connection.Mute.IsOn)
             await connection.Mute.WaitAsync(connection);

@@ -29,12 +29,16 @@ internal sealed class GatewayClient : IRequestRouter
         (Node, _connection) = (node, connection);
         _turn = new(node, connection, this);
         Links = new(node, connection);
+        Allowance = new(connection, node.Time);
+        connection.YieldsMemoryEarly = true;
         RunAsync().OnFailure(node.Report);
     }
 
     public GatewayNode Node { get; }
 
     public ClientLinks Links { get; }
+
+    public FetchAllowance Allowance { get; }
 
     public BatchOrder Order { get; } = new();
 

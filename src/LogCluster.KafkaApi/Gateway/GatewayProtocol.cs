@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
@@ -92,6 +93,8 @@ public sealed record GatewayNode(
     /// <summary>Users share these few, which bounds the memory beyond the budget.</summary>
     private readonly AsyncLock[] _overdraftTurns = [new(), new(), new(), new()];
 
+    private readonly ConcurrentDictionary<NodeId, BrokerWatch> _watches = new();
+
     internal NodeId Self => Settings.Self;
 
     internal TimeProvider Time => Runtime.Time;
@@ -99,6 +102,12 @@ public sealed record GatewayNode(
     internal ILogger Log => Runtime.Logging.Of(LogArea.Network);
 
     internal AsyncLock OverdraftTurnOf(Principal user) => _overdraftTurns[KeyPartitioner.PartitionOf(user.Name, _overdraftTurns.Length)];
+
+    /// <summary>Null for a broker that is not registered.</summary>
+    internal BrokerWatch? WatchOf(NodeId id) =>
+        Metadata.Current.Brokers.TryGetValue(id, out var broker)
+            ? _watches.AddOrUpdate(id, _ => new(this, broker), (_, known) => known.Broker.Epoch == broker.Epoch ? known : new(this, broker))
+            : null;
 
     internal void Report(Exception failure) => Runtime.Failures.Report(FailureDomain.Request, "through the gateway", failure);
 }

@@ -21,11 +21,16 @@ internal sealed partial class NodeLink : IDisposable
     private static readonly TimeSpan FarewellTimeMax = TimeSpan.FromSeconds(1);
 
     private readonly GatewayNode _node;
+    private readonly BrokerWatch? _watch;
     private readonly BrokerImage? _broker;
     private readonly AsyncLock _order = new();
     private readonly CancellationTokenSource _ended = new();
     private readonly TaskCompletionSource<BrokerClient?> _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile BrokerClient? _connection;
+
+    /// <summary>The requests under way for which the link ends if its broker hangs, and those for which it must stay.</summary>
+    private int _impatientCount;
+    private int _patientCount;
 
     /// <summary>Guards the next two. The response to the greeting may have to overdraw, too.</summary>
     private readonly Lock _overdrafts = new();
@@ -36,7 +41,8 @@ internal sealed partial class NodeLink : IDisposable
     public NodeLink(GatewayNode node, NodeId broker, ForwardedClient? client)
     {
         _node = node;
-        _broker = node.Metadata.Current.Brokers.GetValueOrDefault(broker);
+        _watch = node.WatchOf(broker);
+        _broker = _watch?.Broker;
         CreatedAt = node.Time.GetTimestamp();
         RunAsync(client).OnFailure(node.Report);
     }
@@ -74,6 +80,7 @@ internal sealed partial class NodeLink : IDisposable
         where TResponse : class, IMessage<TResponse>
     {
         Task<BrokerResponse<TResponse>>? pending = null;
+        Count(TRequest.Key, 1);
         try
         {
             using var turn = await _order.AcquireAsync();
@@ -87,17 +94,35 @@ internal sealed partial class NodeLink : IDisposable
 
         return ReceiveAsync(pending);
 
-        static async Task<BrokerResponse<TResponse>?> ReceiveAsync(Task<BrokerResponse<TResponse>>? response)
+        async Task<BrokerResponse<TResponse>?> ReceiveAsync(Task<BrokerResponse<TResponse>>? response)
         {
             try
             {
-                return response is null ? null : await response;
+                if (response is null)
+                    return null;
+                var received = await response;
+                _watch!.OnResponse();
+                return received;
             }
             catch (IOException)
             {
                 return null;
             }
+            finally
+            {
+                Count(TRequest.Key, -1);
+            }
         }
+    }
+
+    /// <summary>Ends the link if its broker hangs, and the partitions of other brokers have to wait for it. Call it at intervals.</summary>
+    public void EndIfHanging(CancellationToken clientLeft)
+    {
+        if (_watch is null || Volatile.Read(ref _impatientCount) == 0)
+            return;
+        _watch.ProbeIfSilent(clientLeft);
+        if (_watch.IsHanging && Volatile.Read(ref _patientCount) == 0)
+            Dispose();
     }
 
     /// <summary>Has the broker respond to its waiting fetch now. Without one, this is only a sign of life.</summary>
@@ -123,6 +148,18 @@ internal sealed partial class NodeLink : IDisposable
 
     public void Dispose() => _ended.Cancel();
 
+    /// <summary>
+    /// A broker that wakes may still run the requests of an ended link. For a commit or the end of a transaction, that must not come after
+    /// the client's next one, so those wait for the fencing. A fetch needs neither: its client goes on without it.
+    /// </summary>
+    private void Count(ApiKey key, int change)
+    {
+        if (key is ApiKey.Produce or ApiKey.ShareFetch or ApiKey.ShareAcknowledge or ApiKey.ListOffsets or ApiKey.OffsetForLeaderEpoch)
+            Interlocked.Add(ref _impatientCount, change);
+        else if (key is not (ApiKey.Fetch or ApiKey.ApiVersions))
+            Interlocked.Add(ref _patientCount, change);
+    }
+
     private async Task SignalAsync(ApiVersionsRequest signal) =>
         await await SendAsync(signal, SignalVersion, clientId: null, expectsResponse: false);
 
@@ -130,14 +167,13 @@ internal sealed partial class NodeLink : IDisposable
     {
         try
         {
-            var endpoint = _broker?.Endpoints.FirstOrDefault(one => one.Listener == _node.Settings.InterBrokerListener);
-            if (client is null || endpoint is null || IsOutdated)
+            if (client is null || _watch is not { Address: { } address, IsHanging: false } || IsOutdated)
                 return;
             using var place = _node.Listeners.TryLendPlace();
             if (place is null)
                 LogGatewayRefused(_node.Log, _broker!.Id, "the clients of this node have used up their share of the open files");
             else
-                await StayConnectedAsync(new(endpoint.Host, endpoint.Port), client);
+                await StayConnectedAsync(address, client);
         }
         catch (IOException)
         {

@@ -24,9 +24,6 @@ internal sealed class SplitCall<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>The records of other brokers pass through memory, so one response has no more.</summary>
-    private const int ResponseBytesMax = 16 << 20;
-
     /// <summary>A fetch asks for only this part of its user's free memory, because others ask at the same time.</summary>
     private const int RoomParts = 8;
 
@@ -59,7 +56,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
     /// <summary>Lowers the client's limit of bytes to what its quota and the memory allow.</summary>
     public int LimitBytes(int wantedBytes)
     {
-        var roomBytes = Math.Min(ResponseBytesMax, Math.Min(Budget.FreeBytes, Context.Connection.ResponseRoomBytes) / RoomParts);
+        var roomBytes = Math.Min(gateway.Allowance.BytesMax, Math.Min(Budget.FreeBytes, Context.Connection.ResponseRoomBytes) / RoomParts);
         return Math.Clamp(wantedBytes, 0, Math.Min((int)roomBytes, Node.Quotas.FetchBytesMax(Payer)));
     }
 

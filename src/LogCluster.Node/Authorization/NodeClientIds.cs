@@ -26,6 +26,7 @@ public static class NodeClientIds
         "backup-",
         "schema-reads-",
         "schema-calls-",
+        "gateway-probe-",
         "stop check-",
     ];
 

@@ -82,6 +82,7 @@ internal static class GatewayCluster
         {
             MaxWaitMs = waitMs,
             MinBytes = 1,
+            SessionEpoch = 0,
             MaxBytes = bytesMax,
             Topics = [Requests.Topic(12, Topic, Uuid.Zero, (0, 0), (1, 0), (2, 0))],
         };

@@ -23,11 +23,73 @@ public sealed class GatewayFaultTests
                     Assert.Equal(expected, (await client.CallAsync(FetchAll(waitMs: 500), 12)).Outcomes());
                 Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 1, 2);
 
-                // This ends when the broker is fenced.
                 var lost = await client.ProduceAsync(Topic, Batches.Of("b"), partition: hanging - 1);
                 Assert.Equal(ErrorCode.NotEnoughReplicasAfterAppend, lost.ErrorCode);
-                await cluster.PassAsync(1);
+                await cluster.PassAsync(8);
                 Assert.Equal(["a", "a", "a"], (await client.CallAsync(FetchAll(), 12)).Outcomes());
+            }
+        );
+
+    [Fact]
+    public void A_consumer_without_sessions_gets_no_error_for_a_lost_broker() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(ProduceAll(Batches.Of("a")), 12);
+                cluster.Kill(cluster.Bystander());
+                var fetch = FetchAll();
+                fetch.SessionEpoch = -1;
+                Assert.Equal(["a", "a"], (await client.CallAsync(fetch, 11)).Outcomes());
+            }
+        );
+
+    [Fact]
+    public void A_hanging_broker_delays_a_producer_once_and_serves_it_again_when_it_wakes() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var produce = ProduceAll(Batches.Of("a"), acks: 1);
+                await client.CallAsync(produce, 12);
+                var (hanging, startedAt) = (cluster.Bystander(), cluster.World.Now);
+                cluster.Machine(hanging).Pause(TimeSpan.FromSeconds(6));
+                var expected = Enumerable.Range(1, 3).Select(id => id == hanging ? ErrorCode.NotEnoughReplicasAfterAppend : ErrorCode.None);
+                for (var i = 0; i < 10; i++)
+                {
+                    Assert.Equal(expected, (await client.CallAsync(produce, 12)).Errors());
+                    await cluster.PassAsync(0.1);
+                }
+
+                Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 3, 5);
+                await cluster.PassAsync(4);
+                Assert.Equal(new ErrorCode[3], (await client.CallAsync(produce, 12)).Errors());
+            }
+        );
+
+    [Fact]
+    public void A_leader_that_waits_for_a_hanging_follower_is_not_given_up() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var (hanging, startedAt) = (cluster.Bystander(), cluster.World.Now);
+                cluster.Machine(hanging).Pause(TimeSpan.FromSeconds(6));
+                var produce = ProduceAll(Batches.Of("a"));
+                produce.TopicData[0].PartitionData.RemoveAt(hanging - 1);
+                Assert.Equal(new ErrorCode[2], (await client.CallAsync(produce, 12)).Errors());
+                Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 5, 7);
+            }
+        );
+
+    [Fact]
+    public void A_request_to_a_coordinator_outlasts_its_pause() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(FetchAll(), 12);
+                cluster.Machine(cluster.Bystander()).Pause(TimeSpan.FromSeconds(6));
+                await client.SendAsync(ProduceAll(Batches.Of("a"), acks: 1), 12);
+                await client.SendAsync(new ListTransactionsRequest(), 0);
+                await client.ReceiveAsync<ProduceResponse>();
+                Assert.Equal(ErrorCode.None, (await client.ReceiveAsync<ListTransactionsResponse>()).ErrorCode);
             }
         );
 

@@ -47,6 +47,28 @@ public sealed class GatewayQueueTests
         );
 
     [Fact]
+    public void A_hanging_leader_delays_a_worker_once() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                await worker.TakeAsync(3);
+                await worker.AcceptAsync();
+                await client.CallAsync(ProduceAll(Batches.Of("b")), 12);
+                // Each delivery waits for the replicas of the queue's state, on any listener.
+                var hanging = cluster.Image.Topics["__share_group_state"].Partitions[0].Leader.Value == 2 ? 3 : 2;
+                var startedAt = cluster.World.Now;
+                cluster.Machine(hanging).Pause(TimeSpan.FromMinutes(1));
+                Assert.Equal(2, (await worker.TakeAsync(2)).Count);
+                Assert.Empty(await worker.FetchAsync(recordsMax: 100));
+                Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 2, 5);
+                Assert.Equal([$"{hanging - 1}#1"], await worker.TakeAsync(1));
+            },
+            ("share.coordinator.state.topic.replication.factor", "1"),
+            ("share.coordinator.state.topic.min.isr", "1")
+        );
+
+    [Fact]
     public void A_closed_connection_releases_the_records_at_all_leaders() =>
         Run(
             async (cluster, client) =>

@@ -13,6 +13,7 @@ internal sealed class ThreadedCluster : IAsyncDisposable
 {
     public const int BrokerPort = 38_092;
     public const int ControllerPort = 38_093;
+    public const int GatewayPort = 38_094;
 
     /// <summary>Each node has a loopback address of its own, where these ports are free.</summary>
     private readonly string _network = $"127.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(255)}";
@@ -38,6 +39,8 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     private void Add(int id, string voters, (string Key, string Value)[] config)
     {
         var listeners = $"PLAINTEXT://{HostOf(id)}:{BrokerPort},CONTROLLER://{HostOf(id)}:{ControllerPort}";
+        if (config.Contains(ClusterNodes.WithGateway[0]))
+            listeners += $",ONE://{HostOf(id)}:{GatewayPort}";
         var settings = ClusterNodes.Config(id, ClusterNodes.BothRoles, voters, [("listeners", listeners), .. config]);
         _disks.Add(new SimulatedDisk(id));
         _nodes.Add(
