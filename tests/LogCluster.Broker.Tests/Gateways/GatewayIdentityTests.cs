@@ -107,6 +107,27 @@ public sealed class GatewayIdentityTests
             }
         );
 
+    /// <summary>With a real clock, because a request takes no virtual time.</summary>
+    [Fact]
+    public async Task The_time_of_a_forwarded_request_counts_in_the_quota_of_its_client()
+    {
+        await using var cluster = await ThreadedCluster.StartAsync(1);
+        using var link = await cluster.ConnectAsync(1);
+        await link.CallAsync(AclRequests.QuotaOfUser("alice", QuotaKeys.RequestTime, 0.001), 1);
+        var greeting = new ApiVersionsRequest
+        {
+            Forwards = new()
+            {
+                Caller = "User:alice at 10.0.0.1",
+                IsSplit = true,
+                ClusterId = "the-cluster",
+                NodeId = 1,
+            },
+        };
+        Assert.True((await link.CallAsync(greeting, 3)).TookClient);
+        await Wait.UntilAsync(async () => (await link.CallAsync(new ListGroupsRequest(), 4)).ThrottleTimeMs > 0);
+    }
+
     [Theory]
     [InlineData("logcluster.gateway.listeners", "plaintext", "on which brokers reach each other")]
     [InlineData("logcluster.gateway.listeners", "CONTROLLER", "not among the listeners for clients")]

@@ -1,6 +1,5 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
-using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Broker.Tests.Gateways;

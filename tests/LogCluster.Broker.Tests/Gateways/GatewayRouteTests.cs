@@ -177,6 +177,27 @@ public sealed class GatewayRouteTests
             }
         );
 
+    [Fact]
+    public void More_stranded_clients_than_a_node_remembers_do_not_hide_each_other() =>
+        Run(
+            async (cluster, client) =>
+            {
+                for (var round = 0; round < 4; round++)
+                {
+                    for (var id = 0; id < 300; id++)
+                    {
+                        client.ClientId = $"client-{id}";
+                        await client.CallAsync(new MetadataRequest { Topics = [] }, 12);
+                    }
+
+                    await cluster.PassAsync(4);
+                }
+
+                Assert.Contains(cluster.Log, line => line.EventId == EventIds.ClientStranded);
+            },
+            ("advertised.listeners", "PLAINTEXT://node{id}:9092,ONE://nowhere:9095")
+        );
+
     [Theory]
     [InlineData(9092, false)]
     [InlineData(9095, false)]
