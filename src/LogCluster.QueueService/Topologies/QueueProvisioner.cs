@@ -114,6 +114,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
                 var fault = await groups.DeleteOffsetsAsync(change.GroupId, topicIds: null);
                 var deleted = fault?.Code
                     ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [change.GroupId] })).Results[0].ErrorCode;
+                // Nobody would delete the group again if a loss of power brought it back.
+                if (deleted == ErrorCode.None && router.ShardOf(InternalTopic.Offsets, change.GroupId) is { } shard)
+                    node.Partitions.Find(shard.Topic, shard.Partition)?.Log.Flush();
                 return Outcome(deleted, "the group of the queue stays");
         }
     }
