@@ -77,7 +77,10 @@ internal sealed class BackupDirector(BackupContext node, StepSender steps)
     {
         try
         {
-            var term = Term is { } known && await known.CanGoOnAsync() ? known : _term = await BackupTerm.BeginAsync(node, _term);
+            var term =
+                Term is { } known && known.IsUnbroken(node) && await known.CanGoOnAsync()
+                    ? known
+                    : _term = await BackupTerm.BeginAsync(node, _term);
             var point = await WritePointAsync(term);
             _problem = "";
             await ReleaseAsync(point);
@@ -105,7 +108,7 @@ internal sealed class BackupDirector(BackupContext node, StepSender steps)
         await new RecordCopy(node, steps, term, round, _pacer).RunAsync(point, image);
         // A topic that was deleted during its copy would leave the point incomplete for nothing.
         point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
-        if (!node.IsDirector)
+        if (!node.IsDirector || !term.IsUnbroken(node))
             throw new IOException("another broker has taken over");
         await term.WriteAsync(round, point);
         again.ForEach(done => _copyAgain.TryDequeue(out _));

@@ -15,6 +15,7 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
     private volatile BackupPoint _newest = newest;
     private long _roundCount;
     private PointName? _written;
+    private List<BrokerImage> _rivals = [];
 
     public string Address => address;
 
@@ -36,7 +37,7 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
         await node.FetchImageAsync();
         if (node.BackupId.Length == 0)
             await node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
-        var address = node.Address;
+        var (address, rivals) = (node.Address, RivalsOf(node));
         var archive = new BackupArchive(node.Places.At(address), node.BackupId);
         var names = await archive.ListPointsAsync();
         var newest = await archive.ReadFirstAsync(Enumerable.Reverse(names));
@@ -45,8 +46,15 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
         {
             OldestMs = names.FirstOrDefault()?.TimeMs ?? -1,
             _written = newest?.Name,
+            _rivals = rivals,
         };
     }
+
+    /// <summary>
+    /// No other broker can have directed since the term began. One that is fenced and back within a round would not notice that otherwise,
+    /// and all its later points would count as older than those of its successor. Each change of a broker makes a new image of it.
+    /// </summary>
+    public bool IsUnbroken(BackupContext node) => RivalsOf(node).SequenceEqual(_rivals, ReferenceEqualityComparer.Instance);
 
     /// <summary>False also if the store has lost the newest point, as with a replaced volume: it then lacks the records too.</summary>
     public async Task<bool> CanGoOnAsync() => !HasEnded && (_written is null || await archive.HasAsync(_written));
@@ -65,6 +73,10 @@ internal sealed class BackupTerm(string address, BackupArchive archive, long num
         _newest = point;
         OldestMs = OldestMs < 0 ? point.TimeMs : OldestMs;
     }
+
+    /// <summary>The brokers whose state decides whether this one directs.</summary>
+    private static List<BrokerImage> RivalsOf(BackupContext node) =>
+        [.. node.Image.Brokers.Values.Where(one => one.Id.Value <= node.Self.Value)];
 
     private List<DeletedItem> DeletedBefore(BackupPoint next)
     {
