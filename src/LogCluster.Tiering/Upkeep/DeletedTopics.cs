@@ -41,7 +41,9 @@ internal sealed class DeletedTopics(TieringServices services)
         {
             var id = new TopicIdPartition(deleted.Id, index);
             var shard = catalog.Partitions[RemoteRecords.ShardOf(id, catalog.Partitions.Count)];
-            if (!placed.Replicas.Contains(services.Self) && shard.Leader != services.Self)
+            // The leader of the records may be dead, and not fenced yet.
+            var hasRecords = wasTiered ? shard.Replicas.Contains(services.Self) : shard.Leader == services.Self;
+            if (!placed.Replicas.Contains(services.Self) && !hasRecords)
                 continue;
             lock (_lock)
                 _notes.Add(new(new(deleted.Name, id), wasTiered));
