@@ -1,4 +1,6 @@
+using LogCluster.Core;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Storage;
 
 namespace LogCluster.Simulation.Buckets;
 
@@ -28,6 +30,7 @@ internal static class BucketAudit
             .Where(replica =>
                 replica.Log.Config.IsTiered
                 && replica.Log.SegmentCount > (replica.Log.View.ActiveBaseOffset == replica.Log.LogEndOffset ? 2 : 1)
+                && !ReachesIntoActiveSegment(cluster, replica.Log)
             )
             .Select(replica =>
                 $"node {replica.Node} still has {replica.Log.Partition} from offset {replica.Log.LocalStartOffset}; "
@@ -35,6 +38,19 @@ internal static class BucketAudit
                 + $"and its active segment begins at {replica.Log.View.ActiveBaseOffset}"
             )
             .FirstOrDefault();
+
+    /// <summary>
+    /// A follower may roll at other offsets than its leader. It must keep the one segment whose end cannot be copied yet.
+    /// </summary>
+    private static bool ReachesIntoActiveSegment(SimulatedCluster cluster, PartitionLog log)
+    {
+        var leader = cluster.Truth.Newest.FindTopic(log.Partition.Topic)?.Partitions[log.Partition.Partition].Leader ?? NodeId.None;
+        return leader != NodeId.None
+            && log.SegmentCount == 2
+            && log.Tier.CopiedEndOffset < log.View.ActiveBaseOffset
+            && cluster[leader.Value]
+                .Logs.Any(led => led.Partition == log.Partition && led.View.ActiveBaseOffset == log.Tier.CopiedEndOffset);
+    }
 
     private static string? FindLeftover(SimulatedCluster cluster)
     {
