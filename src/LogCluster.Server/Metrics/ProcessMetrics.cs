@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Diagnostics.Metrics;
 
 namespace LogCluster.Server.Metrics;
@@ -11,7 +10,8 @@ internal static class ProcessMetrics
     public static void Observe(IMeterFactory factory)
     {
         var meter = factory.Create(MeterName);
-        var started = Process.GetCurrentProcess().StartTime.ToUniversalTime() - DateTime.UnixEpoch;
+        // The exact time would need /proc, which a chroot may lack.
+        var started = TimeProvider.System.GetUtcNow() - DateTimeOffset.UnixEpoch;
         meter.CreateObservableGauge("process.resident_memory", () => Environment.WorkingSet, "By", "Memory of the process that is in RAM.");
         meter.CreateObservableCounter(
             "process.cpu",
