@@ -55,7 +55,7 @@ internal sealed class OperatorShell : IAsyncDisposable
             var output = results + errors;
             Assert.True(exitCode == 0, $"{typed}\n{output}");
             var isShown = new[] { output, errors + results }.Any(order =>
-                step.Shows(order.Replace(Namespace, "default", StringComparison.Ordinal), masksNumbers: true)
+                step.Shows(WithoutEndedWatches(order).Replace(Namespace, "default", StringComparison.Ordinal), masksNumbers: true)
             );
             Assert.True(isShown || !compares, $"{typed} printed\n{output}But {page} shows\n{step.Shown}");
             printed.Add(output);
@@ -72,6 +72,10 @@ internal sealed class OperatorShell : IAsyncDisposable
     /// <summary>Completes when the quorum has so many voters.</summary>
     public Task VotersAsync(int count) =>
         RunAsync($"until [ $(kubectl exec mine-0 -- logctl quorum describe -o jsonl | grep -vc observer) = {count} ]; do sleep 1; done");
+
+    /// <summary>Helm sometimes logs a warning when it cancels a watch of its own.</summary>
+    private static string WithoutEndedWatches(string output) =>
+        string.Join('\n', output.Split('\n').Where(line => !line.Contains("Warning: watch ended with error", StringComparison.Ordinal)));
 
     private Tool Bash(string commands) =>
         new(
