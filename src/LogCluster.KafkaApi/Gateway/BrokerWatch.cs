@@ -26,7 +26,7 @@ internal sealed class BrokerWatch(GatewayNode node, BrokerImage broker)
     /// <summary>The broker as it has registered. After its next start it gets another watch.</summary>
     public BrokerImage Broker => broker;
 
-    /// <summary>That of its listener between brokers; null if it has none of that name.</summary>
+    /// <summary>The address of its listener between brokers; null if it has none of that name.</summary>
     public PeerAddress? Address { get; } =
         broker.Endpoints.FirstOrDefault(one => one.Listener == node.Settings.InterBrokerListener) is { } own
             ? new(own.Host, own.Port)

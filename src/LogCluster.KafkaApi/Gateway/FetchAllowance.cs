@@ -4,7 +4,7 @@ namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
 /// Keeps clients that do not read from using up the memory of those that do. Records of other brokers stay in memory until they are sent.
-/// So a connection is a newcomer until it has taken more than any socket buffers. A newcomer gets little at a time, and next to nothing
+/// So a connection is a newcomer until it has read more than a socket can hold. A newcomer gets little at a time, and next to nothing
 /// while its user's memory is low. Meanwhile the server closes the connections that are stuck. Used by one fetch at a time.
 /// </summary>
 internal sealed class FetchAllowance(Connection connection, TimeProvider time)

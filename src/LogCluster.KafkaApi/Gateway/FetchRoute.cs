@@ -18,7 +18,8 @@ internal static class FetchRoute
         var (request, quotas) = (call.Request, call.Node.Quotas);
         if (request.SessionEpoch is not (NoSessionEpoch or 0))
             return new() { ErrorCode = ErrorCode.FetchSessionIdNotFound };
-        // For one error kafkajs drops the whole response, and for one missing partition Java does. Only Java asks for a session.
+        // kafkajs drops a whole response if one partition has an error, and Java drops it if one is missing.
+        // Of these two, only Java asks for a session.
         var mayOmit = request.SessionEpoch == NoSessionEpoch && call.Context.Version >= SessionsVersion;
         await call.Gateway.Allowance.PauseAsync();
         (request.SessionId, request.SessionEpoch, request.ForgottenTopicsData, request.RackId) = (0, NoSessionEpoch, [], "");
