@@ -28,7 +28,7 @@ SERVER := artifacts/server/logcluster
 PROGRAMS := $(abspath $(or $(NATIVE_PROGRAMS),artifacts/multi-call))
 NAME_PROGRAMS = for name in logcluster logctl; do ln -f artifacts/$@/LogCluster.MultiCall artifacts/$@/$$name || exit 1; done
 RELEASE_VERSION := $(shell sed -n 's|.*<Version>\(.*\)</Version>.*|\1|p' Directory.Build.props)
-APP := src/LogCluster.WebConsole/app
+APP := src/programs/LogCluster.WebConsole/app
 NODE_MODULES := $(APP)/node_modules/.package-lock.json tests/console/node_modules/.package-lock.json
 CSHARPIER_VERSION := 1.4.0
 CSHARPIER := artifacts/csharpier/$(CSHARPIER_VERSION)/csharpier
@@ -43,10 +43,10 @@ build: console ## builds everything; warnings are errors
 	$(COMPILE) build LogCluster.sln -c $(CONFIGURATION)
 
 server: setup-link console ## builds the node as one native program, in artifacts/server
-	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
+	@$(if $(BUILT),,$(PUBLISH) src/programs/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
 
 logctl: setup-link console ## builds the command-line tool logctl as one native program, in artifacts/logctl
-	@$(if $(BUILT),,$(PUBLISH) src/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet)
+	@$(if $(BUILT),,$(PUBLISH) src/programs/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet)
 
 .PHONY: console console-test
 console: artifacts/console/index.html.gz ## bundles the pages of the web console, which both programs embed
@@ -67,7 +67,7 @@ setup-link:
 
 dist-arm64: dist ## packs both programs for 64-bit ARM, too
 	@src/packaging/install arm64
-	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
+	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	  -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy
 	@src/packaging/build $(PROGRAMS) artifacts/dist arm64 artifacts/arm64/programs/LogCluster.MultiCall
 
@@ -103,14 +103,14 @@ setup-image:
 .PHONY: multi-call test-programs
 multi-call: setup-link console
 ifeq ($(NATIVE_PROGRAMS),)
-	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/multi-call -v quiet
+	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/multi-call -v quiet
 	@$(NAME_PROGRAMS)
 endif
 
 # For make ci: the same file, without the symbols for a debugger.
 test-programs: setup-link console
 	@rm -rf artifacts/$@
-	@$(PUBLISH) src/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
+	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
 	@$(NAME_PROGRAMS)
 
 image: setup-image multi-call ## writes the container images to artifacts/image, without Docker, and tries the default one
@@ -140,7 +140,7 @@ helm-test: setup-helm $(if $(KUBE_CONTEXT),setup-clients console,$(if $(KUBE_MIN
 .PHONY: packages packages-test
 packages: console ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
 	@rm -rf artifacts/packages
-	@for project in src/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
+	@for project in src/programs/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
 	  $(DOTNET) restore $$project -v quiet && ImageTag=$(RELEASE_VERSION) RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
 	done
 

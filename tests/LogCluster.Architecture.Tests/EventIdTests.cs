@@ -8,7 +8,7 @@ public sealed partial class EventIdTests
     private static readonly List<(string Name, string Id)> Ids =
     [
         .. Constant()
-            .Matches(File.ReadAllText(Path.Combine(Repository.Root, "src/LogCluster.Core/EventIds.cs")))
+            .Matches(File.ReadAllText(Path.Combine(Repository.Root, "src/foundations/LogCluster.Core/EventIds.cs")))
             .Select(match => (match.Groups["name"].Value, match.Groups["id"].Value)),
     ];
 
@@ -78,7 +78,7 @@ public sealed partial class EventIdTests
                 var name = match.Groups["method"].Value;
                 Assert.True(
                     match.Groups["event"].Value == name,
-                    $"{file}: Log{name} needs EventId = EventIds.{name}, see src/LogCluster.Core/EventIds.cs"
+                    $"{file}: Log{name} needs EventId = EventIds.{name}, see src/foundations/LogCluster.Core/EventIds.cs"
                 );
                 events.Add(name);
             }

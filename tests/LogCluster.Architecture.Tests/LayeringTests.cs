@@ -81,7 +81,7 @@ public sealed class LayeringTests
     public void Usings_stay_within_the_layers(string project)
     {
         var reachable = Reachable(project).Append(project).ToHashSet(StringComparer.Ordinal);
-        foreach (var file in Repository.Code(Path.Combine("src", $"LogCluster.{project}")))
+        foreach (var file in Repository.Code(DirectoryOf(project)))
         {
             var used = File.ReadLines(file)
                 .Where(line => line.StartsWith("using LogCluster.", StringComparison.Ordinal))
@@ -94,7 +94,7 @@ public sealed class LayeringTests
     [MemberData(nameof(Projects))]
     public void Folders_of_a_project_do_not_reference_each_other_in_circles(string project)
     {
-        var circle = new FolderReferences(Path.Combine("src", $"LogCluster.{project}")).FindCircle();
+        var circle = new FolderReferences(DirectoryOf(project)).FindCircle();
         Assert.True(circle.Count == 0, string.Join('\n', circle));
     }
 
@@ -112,7 +112,7 @@ public sealed class LayeringTests
             .Union([FolderReferences.TopFiles])
             .ToList();
         var references = new FolderReferences(
-            Path.Combine("src", $"LogCluster.{project}"),
+            DirectoryOf(project),
             [.. order.Where(folder => folder.Contains('/'))]
         );
         Assert.Equal(order.Order(), references.Folders.Union([FolderReferences.TopFiles]).Order());
@@ -139,7 +139,7 @@ public sealed class LayeringTests
     [InlineData(@"logctl|logcluster [a-z]|[ ""]--[a-z]")]
     [InlineData(@"\b(TcpNetwork|Dns|Stopwatch|TimeProvider\.System|UtcNow)\b|Task\.Delay\((?!.*[tT]ime\b)")]
     public void The_admin_library_knows_no_output_no_command_and_no_real_clock_or_network(string forbidden) =>
-        Assert.All(Repository.Code("src/LogCluster.Admin"), file => Assert.DoesNotMatch(forbidden, File.ReadAllText(file)));
+        Assert.All(Repository.Code("src/programs/LogCluster.Admin"), file => Assert.DoesNotMatch(forbidden, File.ReadAllText(file)));
 
     private static HashSet<string> Reachable(string project)
     {
@@ -167,10 +167,14 @@ public sealed class LayeringTests
         Load(project).Descendants("ProjectReference").Select(reference => NameOf(reference.Attribute("Include")!.Value.Replace('\\', '/')));
 
     private static IEnumerable<string> ReadmeOf(string project) =>
-        File.ReadLines(Path.Combine(Repository.Root, "src", $"LogCluster.{project}", "README.md"));
+        File.ReadLines(Path.Combine(Repository.Root, DirectoryOf(project), "README.md"));
 
     private static XDocument Load(string project) =>
-        XDocument.Load(Path.Combine(Repository.Root, "src", $"LogCluster.{project}", $"LogCluster.{project}.csproj"));
+        XDocument.Load(Path.Combine(Repository.Root, DirectoryOf(project), $"LogCluster.{project}.csproj"));
+
+    /// <summary>Returns the project's directory, relative to the repository root.</summary>
+    private static string DirectoryOf(string project) =>
+        Repository.Relative(Path.GetDirectoryName(Repository.SourceProjects.Single(file => NameOf(file) == project))!);
 
     private static string NameOf(string file) => Path.GetFileNameWithoutExtension(file)["LogCluster.".Length..];
 }

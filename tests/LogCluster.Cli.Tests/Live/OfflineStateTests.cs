@@ -123,7 +123,7 @@ public sealed class OfflineStateTests
         using var console = await ServedConsole.StartAsync(logctl);
         var startedMs = (await console.ViewAsync("transactions"))[0].GetProperty("startedMs").GetInt64();
         var described = JsonElement.Parse(
-            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src/LogCluster.WebConsole/openapi.json"))
+            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src/programs/LogCluster.WebConsole/openapi.json"))
         );
         foreach (var page in described.GetProperty("paths").EnumerateObject().Where(IsTried))
             await CheckAsync(page.Name, TextsOfPages.GetValueOrDefault(page.Name, []), () =>

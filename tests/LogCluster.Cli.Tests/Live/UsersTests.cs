@@ -73,7 +73,7 @@ public sealed class UsersTests
     [Fact]
     public async Task Dumps_bundles_and_the_printed_configuration_hide_secrets()
     {
-        var keys = File.ReadLines(Path.Combine(Repository.Root, "src/LogCluster.Metadata/Configuration/ConfigTable.tsv"))
+        var keys = File.ReadLines(Path.Combine(Repository.Root, "src/node/LogCluster.Metadata/Configuration/ConfigTable.tsv"))
             .Select(line => line.Split('\t'))
             .Where(row => row is [_, _, "PASSWORD", _, _, _, "per-broker", ..])
             .Select(row => row[1]);

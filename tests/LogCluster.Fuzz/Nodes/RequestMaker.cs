@@ -23,11 +23,11 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     private const int LettersMax = 100_000;
 
     private static readonly string SharedText = File.ReadAllText(
-        Path.Combine(GoldenFiles.RepositoryRoot(), "src/LogCluster.Protocol/Schemas/Shared.kmsg")
+        Path.Combine(GoldenFiles.RepositoryRoot(), "src/foundations/LogCluster.Protocol/Schemas/Shared.kmsg")
     );
 
     public static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
-        .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "LogCluster.Protocol", "Schemas"), "*.kmsg")
+        .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "foundations", "LogCluster.Protocol", "Schemas"), "*.kmsg")
         .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages)
         .ToDictionary(message => message.Name, StringComparer.Ordinal);
 

@@ -9,11 +9,11 @@ namespace LogCluster.Protocol.Tests;
 internal static class SchemaFiles
 {
     private static readonly string SharedText = File.ReadAllText(
-        Path.Combine(GoldenFiles.RepositoryRoot(), "src/LogCluster.Protocol/Schemas/Shared.kmsg")
+        Path.Combine(GoldenFiles.RepositoryRoot(), "src/foundations/LogCluster.Protocol/Schemas/Shared.kmsg")
     );
 
     public static IReadOnlyDictionary<string, MessageSchema> Messages { get; } =
-        Read("src/LogCluster.Protocol/Schemas")
+        Read("src/foundations/LogCluster.Protocol/Schemas")
             .Concat(Read("tests/LogCluster.Libraries.Tests/Protocol/Schemas"))
             .ToDictionary(message => message.Name, StringComparer.Ordinal);
 

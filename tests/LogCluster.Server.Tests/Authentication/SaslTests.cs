@@ -129,7 +129,7 @@ public sealed class SaslTests : IAsyncLifetime
     [InlineData("ScramServer", @"FixedTimeEquals\(\s*mechanism.Hash\(clientKey\)")]
     public void CVE_2021_38153_secrets_are_compared_as_digests_in_fixed_time(string type, string comparison)
     {
-        var code = File.ReadAllText(Path.Combine(Repository.Root, $"src/LogCluster.Security/Sasl/{type}.cs"));
+        var code = File.ReadAllText(Path.Combine(Repository.Root, $"src/foundations/LogCluster.Security/Sasl/{type}.cs"));
         Assert.Matches(comparison, code);
         Assert.DoesNotMatch(@"SequenceEqual|\.Equals\(|(password|proof) [=!]=|[=!]= (password|proof)", code);
     }

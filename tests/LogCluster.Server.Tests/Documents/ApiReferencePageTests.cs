@@ -38,7 +38,7 @@ public sealed class ApiReferencePageTests
         using var http = new HttpClient();
         var text = await http.GetStringAsync(new Uri($"{app.Urls.First()}/openapi/v1.json")) + "\n";
 
-        var path = Path.Combine(Repository.Root, "src/LogCluster.WebConsole/openapi.json");
+        var path = Path.Combine(Repository.Root, "src/programs/LogCluster.WebConsole/openapi.json");
         if (Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") is "1")
             await File.WriteAllTextAsync(path, text);
         Assert.Equal(await File.ReadAllTextAsync(path), text);
