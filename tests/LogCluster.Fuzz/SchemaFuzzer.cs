@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using LogCluster.Schemas;
-using LogCluster.Schemas.Common;
-using LogCluster.Schemas.Protobuf;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaFormats.Protobuf;
 
 namespace LogCluster.Fuzz;
 

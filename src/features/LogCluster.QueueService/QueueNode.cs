@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;

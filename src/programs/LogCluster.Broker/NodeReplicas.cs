@@ -1,7 +1,7 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;

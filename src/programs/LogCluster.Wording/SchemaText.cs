@@ -3,8 +3,8 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using DiffPlex.DiffBuilder;
 using DiffPlex.DiffBuilder.Model;
-using LogCluster.Schemas;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Wording;
 

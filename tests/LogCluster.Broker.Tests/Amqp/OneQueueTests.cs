@@ -1,7 +1,7 @@
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Queues;

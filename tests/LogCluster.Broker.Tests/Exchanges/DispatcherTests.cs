@@ -1,9 +1,9 @@
 using System.Text;
 using LogCluster.Broker.Tests.Store;
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Messaging.Exchanges;
-using LogCluster.Messaging.Routing;
-using LogCluster.Messaging.Store;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Store;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Protocol;
 

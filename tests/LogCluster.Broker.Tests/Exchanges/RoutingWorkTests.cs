@@ -1,4 +1,4 @@
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 
 namespace LogCluster.Broker.Tests.Exchanges;
 

@@ -2,7 +2,7 @@ using System.Reflection.Metadata;
 using System.Reflection.PortableExecutable;
 using LogCluster.Amqp;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Records;
 using LogCluster.QueueService;
 using LogCluster.Replication.InSync;

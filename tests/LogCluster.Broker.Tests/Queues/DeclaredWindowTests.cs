@@ -1,6 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Coordinators.ShareStates;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
 using LogCluster.Simulation.Queues;

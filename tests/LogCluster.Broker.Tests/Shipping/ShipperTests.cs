@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol.MetadataRecords;

@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Messaging.Store;
+using LogCluster.DeliveryEngine.Store;
 using LogCluster.Node.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Disk;

@@ -1,7 +1,7 @@
 using System.Text;
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Messaging.Store;
-using Model = System.Collections.Immutable.ImmutableSortedDictionary<LogCluster.Messaging.Store.StoreKey, string>;
+using LogCluster.DeliveryEngine.Store;
+using Model = System.Collections.Immutable.ImmutableSortedDictionary<LogCluster.DeliveryEngine.Store.StoreKey, string>;
 
 namespace LogCluster.Broker.Tests.Store;
 

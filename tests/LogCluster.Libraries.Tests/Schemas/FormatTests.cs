@@ -1,7 +1,7 @@
 using System.Text;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats.Common;
 
-namespace LogCluster.Schemas.Tests;
+namespace LogCluster.SchemaFormats.Tests;
 
 /// <summary>The three formats by examples. A single quote in them stands for a double one.</summary>
 public sealed class FormatTests

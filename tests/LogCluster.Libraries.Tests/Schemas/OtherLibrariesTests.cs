@@ -3,10 +3,10 @@ using System.Text.Json;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using LogCluster.Harness.Processes;
-using LogCluster.Schemas.Common;
-using LogCluster.Schemas.Protobuf;
+using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaFormats.Protobuf;
 
-namespace LogCluster.Schemas.Tests;
+namespace LogCluster.SchemaFormats.Tests;
 
 /// <summary>Other implementations judge our parsers, codecs and checks. All generators have fixed seeds.</summary>
 [Trait("Category", "Slow")]

@@ -1,4 +1,4 @@
-using LogCluster.Archive;
+using LogCluster.Backup.Format;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.Simulation.Backups;

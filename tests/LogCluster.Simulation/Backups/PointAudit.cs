@@ -1,4 +1,4 @@
-using LogCluster.Archive;
+using LogCluster.Backup.Format;
 using LogCluster.Protocol;
 using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;

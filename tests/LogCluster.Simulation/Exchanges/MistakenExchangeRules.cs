@@ -1,4 +1,4 @@
-using LogCluster.Messaging.Exchanges;
+using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Exchanges;

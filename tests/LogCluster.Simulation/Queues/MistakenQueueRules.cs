@@ -1,5 +1,5 @@
 using LogCluster.Coordinators.ShareStates;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 
 namespace LogCluster.Simulation.Queues;
 

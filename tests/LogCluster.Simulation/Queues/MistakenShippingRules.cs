@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Shipping;
 
 namespace LogCluster.Simulation.Queues;
 

@@ -1,5 +1,5 @@
 using LogCluster.Amqp.Wire;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
 

@@ -2,7 +2,7 @@ using System.Buffers.Text;
 using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
 

@@ -1,6 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
-using LogCluster.Registry;
+using LogCluster.SchemaRegistry;
 using LogCluster.Rules;
 using LogCluster.StateMachines;
 

@@ -1,7 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
-using LogCluster.Messaging.Exchanges;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
@@ -11,7 +11,7 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService;
-using LogCluster.Registry;
+using LogCluster.SchemaRegistry;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Backup.Runtime;
@@ -39,7 +39,7 @@ public sealed class BackupContext
     public required Func<QueueNode> RequireQueueService { get; init; }
 
     /// <summary>Builds the registry if this node has none yet. It can read the topic of another registry too.</summary>
-    public required Func<SchemaRegistry> RequireRegistry { get; init; }
+    public required Func<RegistryService> RequireRegistry { get; init; }
 
     /// <summary>Cancelled when the node stops.</summary>
     public required CancellationToken Stopping { get; init; }

@@ -1,6 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Core.Buffers;
-using LogCluster.Messaging.Exchanges;
+using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using static LogCluster.Protocol.BackupPoint;

@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
 using LogCluster.Node.Runtime;
 using Microsoft.Extensions.Logging;

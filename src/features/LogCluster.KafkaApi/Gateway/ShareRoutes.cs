@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;

@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 
 namespace LogCluster.KafkaApi.Gateway;
 

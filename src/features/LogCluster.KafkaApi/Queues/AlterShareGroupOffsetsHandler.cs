@@ -2,7 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;

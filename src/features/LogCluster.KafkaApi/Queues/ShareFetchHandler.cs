@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;

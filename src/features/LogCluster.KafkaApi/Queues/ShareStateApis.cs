@@ -2,7 +2,7 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;

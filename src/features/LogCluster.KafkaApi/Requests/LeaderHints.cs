@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol;

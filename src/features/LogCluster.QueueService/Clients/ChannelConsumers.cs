@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Messages;

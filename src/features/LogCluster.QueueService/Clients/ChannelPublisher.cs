@@ -1,6 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;

@@ -1,5 +1,5 @@
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;

@@ -1,4 +1,4 @@
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,6 +1,6 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;

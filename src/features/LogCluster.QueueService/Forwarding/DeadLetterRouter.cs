@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;

@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;

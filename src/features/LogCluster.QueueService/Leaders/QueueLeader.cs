@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;

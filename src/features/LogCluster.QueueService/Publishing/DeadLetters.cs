@@ -1,5 +1,5 @@
 using System.Text;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 

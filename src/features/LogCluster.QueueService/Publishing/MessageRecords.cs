@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.Unicode;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Records;

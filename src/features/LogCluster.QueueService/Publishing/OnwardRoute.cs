@@ -1,6 +1,6 @@
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;

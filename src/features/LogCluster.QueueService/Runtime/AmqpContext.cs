@@ -1,9 +1,9 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Messaging.Exchanges;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;

@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Logging;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Storage.Directories;

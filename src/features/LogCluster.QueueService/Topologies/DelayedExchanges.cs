@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;

@@ -1,4 +1,4 @@
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;

@@ -1,6 +1,6 @@
 using System.Text;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
 

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Messages;
 

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.StateMachines;

@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Routing;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;

@@ -1,7 +1,7 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Records;

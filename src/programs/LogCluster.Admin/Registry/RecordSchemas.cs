@@ -1,8 +1,8 @@
 using System.Globalization;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
-using LogCluster.Schemas;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Admin.Registry;
 

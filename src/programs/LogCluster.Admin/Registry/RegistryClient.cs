@@ -2,8 +2,8 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
-using LogCluster.Schemas;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Admin.Registry;
 

@@ -6,7 +6,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Registry;
 using LogCluster.Admin.Topics;
-using LogCluster.Schemas;
+using LogCluster.SchemaFormats;
 
 namespace LogCluster.Admin.Search;
 

@@ -2,7 +2,7 @@ using LogCluster.Amqp;
 using LogCluster.Amqp.Management;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;

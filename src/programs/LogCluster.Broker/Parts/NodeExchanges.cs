@@ -1,6 +1,6 @@
 using LogCluster.Core;
-using LogCluster.Messaging.Exchanges;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
 

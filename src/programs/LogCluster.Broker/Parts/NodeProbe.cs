@@ -1,8 +1,8 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
-using LogCluster.Messaging.Exchanges;
-using LogCluster.Messaging.Queues;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Runtime;
 using LogCluster.QueueService.Runtime;

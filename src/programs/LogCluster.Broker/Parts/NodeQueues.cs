@@ -1,8 +1,8 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
-using LogCluster.Messaging.Queues;
-using LogCluster.Messaging.Shipping;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;

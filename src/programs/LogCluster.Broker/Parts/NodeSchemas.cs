@@ -2,8 +2,8 @@ using LogCluster.Core.Security;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
-using LogCluster.Registry;
-using LogCluster.Registry.Log;
+using LogCluster.SchemaRegistry;
+using LogCluster.SchemaRegistry.Log;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
 
@@ -21,12 +21,12 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
     private readonly Lock _lock = new();
     private readonly List<LeaderRouter> _routers = [];
     private Func<LeaderRouter, LeaderRouter, RegistryContext> _createContext = null!;
-    private volatile SchemaRegistry? _built;
+    private volatile RegistryService? _built;
     private bool _isStopped;
 
     public bool OwnsTopic { get; } = node.Config.SchemaRegistryListener is { Length: > 0 };
 
-    public SchemaRegistry Built => _built ?? Build();
+    public RegistryService Built => _built ?? Build();
 
     /// <summary>The services of the node exist now.</summary>
     /// <param name="createContext">Gets the routers for reads and for calls.</param>
@@ -72,7 +72,7 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
         }
     }
 
-    private SchemaRegistry Build()
+    private RegistryService Build()
     {
         lock (_lock)
         {

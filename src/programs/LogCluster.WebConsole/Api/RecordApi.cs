@@ -8,7 +8,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Admin.Search;
 using LogCluster.Admin.Topics;
 using LogCluster.Records;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats.Common;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;

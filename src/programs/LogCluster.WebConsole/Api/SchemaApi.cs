@@ -1,6 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Registry;
-using LogCluster.Schemas;
+using LogCluster.SchemaFormats;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;

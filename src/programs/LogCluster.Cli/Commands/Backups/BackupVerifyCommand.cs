@@ -1,5 +1,5 @@
 using System.CommandLine;
-using LogCluster.Archive;
+using LogCluster.Backup.Format;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;

@@ -5,7 +5,7 @@ using LogCluster.Admin.Logs;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Records;
-using LogCluster.Schemas.Common;
+using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.Cli.Commands.Messages;
 

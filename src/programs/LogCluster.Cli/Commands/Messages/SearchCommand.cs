@@ -4,7 +4,7 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.Search;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Schemas;
+using LogCluster.SchemaFormats;
 
 namespace LogCluster.Cli.Commands.Messages;
 

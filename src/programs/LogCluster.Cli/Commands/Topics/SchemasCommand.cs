@@ -3,7 +3,7 @@ using System.Globalization;
 using LogCluster.Admin.Registry;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Schemas;
+using LogCluster.SchemaFormats;
 
 namespace LogCluster.Cli.Commands.Topics;
 

@@ -1,0 +1,50 @@
+using System.Buffers.Binary;
+using System.IO.Compression;
+
+namespace LogCluster.Backup.Format;
+
+/// <summary>
+/// The bytes of a point or an index: "LCB1", the length of the rest and its CRC-32C, both big-endian, and then the gzip of the message.
+/// </summary>
+internal static class PointCodec
+{
+    public const int HeaderBytes = 12;
+    private const int LengthAt = 4;
+    private const int ChecksumAt = 8;
+
+    /// <summary>A larger length is taken for damage. A million committed offsets need some 10 MB.</summary>
+    private const int BytesMax = 128 << 20;
+
+    private static ReadOnlySpan<byte> Magic => "LCB1"u8;
+
+    public static byte[] Encode(BackupPoint point)
+    {
+        using var output = new MemoryStream();
+        output.Position = HeaderBytes;
+        using (var packing = new GZipStream(output, CompressionLevel.Fastest, leaveOpen: true))
+            packing.Write(VersionPrefix.Encode(point));
+        var bytes =
+            output.Length <= BytesMax ? output.ToArray() : throw new IOException("the state of the cluster is too large for a point");
+        Magic.CopyTo(bytes);
+        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(LengthAt), bytes.Length - HeaderBytes);
+        BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(ChecksumAt), Crc32C.Compute(bytes.AsSpan(HeaderBytes)));
+        return bytes;
+    }
+
+    /// <summary>The length of the rest; null if the header is damaged.</summary>
+    public static int? LengthOf(ReadOnlySpan<byte> header) =>
+        header.StartsWith(Magic) && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and <= BytesMax and var length
+            ? length
+            : null;
+
+    /// <summary>Null if the object is damaged.</summary>
+    public static BackupPoint? Decode(ReadOnlySpan<byte> header, byte[] rest)
+    {
+        if (Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
+            return null;
+        using var unpacking = new GZipStream(new MemoryStream(rest), CompressionMode.Decompress);
+        using var plain = new MemoryStream();
+        unpacking.CopyTo(plain);
+        return VersionPrefix.Decode<BackupPoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length));
+    }
+}

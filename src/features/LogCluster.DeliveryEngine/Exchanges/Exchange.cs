@@ -1,0 +1,346 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+using LogCluster.Storage;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// One loaded partition of an exchange. It works in turns, and a turn ends with one commit of its <see cref="LogStore"/>:
+/// <code>
+/// 1. read       new records of the log go to the Dispatcher
+/// 2. fire       due messages leave the schedule, but only up to the time of the last record read: an unread one may cancel them
+/// 3. plan       the Shipper of each Outbox takes a step: it removes the messages that have arrived, and plans the next shipment
+/// 4. commit     the read position, the trees and the planned shipments are stored together
+/// </code>
+/// Nothing leaves before that commit is replicated, so a new leader repeats a turn either wholly or not at all. After an
+/// <see cref="IOException"/> the exchange must be loaded again. Not thread-safe.
+/// <para>Invariants: the read position only advances, and stays within the log. A shipment has only messages that are in its outbox.</para>
+/// </summary>
+internal sealed class Exchange
+{
+    /// <summary>Limits the search for pending messages among cancelled ones.</summary>
+    private const int ListedEntriesMax = 200_000;
+
+    /// <summary>Its log has the records of producers, and the store between them.</summary>
+    private readonly Partition _partition;
+
+    /// <summary>The parts of the node that all exchanges share.</summary>
+    private readonly ExchangeServices _services;
+
+    /// <summary>The store, the counts and the settings, which the parts below share.</summary>
+    private readonly ExchangeContext _context;
+
+    /// <summary>The messages that wait for a time or a decision.</summary>
+    private readonly MessageSchedule _schedule;
+
+    /// <summary>The steps that shippers want to take in the next turn.</summary>
+    private readonly TurnSteps _steps;
+
+    /// <summary>The messages that are due, by target.</summary>
+    private readonly Outboxes _outboxes;
+
+    /// <summary>Moves messages from the log to the schedule and the outboxes.</summary>
+    private readonly Dispatcher _dispatcher;
+
+    /// <summary>Copies the ranges of <c>exchange.source</c>; null without that setting.</summary>
+    private readonly SourceReader? _source;
+
+    /// <summary>Its part of the budget of the node, apart from shipments.</summary>
+    private readonly MemoryCharge _memory;
+
+    /// <summary>The timestamp of the last batch that was read.</summary>
+    private long _readUpToMs;
+
+    /// <summary>The last turn has left messages that were due.</summary>
+    private bool _isBehind;
+
+    /// <summary>When due messages last left the schedule, on the monotonic clock.</summary>
+    private long _firedAt;
+
+    /// <param name="wake">Asks for another turn. Thread-safe.</param>
+    public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
+    {
+        _partition = partition;
+        _services = services;
+        var memory = services.Runtime.Budgets.Exchanges.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
+        _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
+        {
+            Rules = services.Rules,
+            Metrics = services.Metrics,
+            Owners = services.Producer.Owners,
+        };
+        _memory = new(_context.Memory);
+        Retention = new(partition, store, State, services);
+        _schedule = new(store, State);
+        _steps = new(services.Time, wake);
+        _outboxes = new(_context, _steps, services) { RelayRefused = message => _dispatcher!.Route(message) };
+        _dispatcher = new(_context, _schedule, _outboxes);
+        _source = _context.Source is null ? null : new(_context, _dispatcher, _steps, services);
+        _source?.Begin();
+        State.Position = Math.Max(State.Position, partition.Log.LogStartOffset);
+        if (Store.IsIncomplete)
+            Recount();
+        _outboxes.Busy.ForEach(outbox => outbox.StartShipping());
+    }
+
+    public ExchangeRetention Retention { get; }
+
+    public LogStore Store => _context.Store;
+
+    /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
+    public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
+
+    /// <summary>Messages are on their way to their targets, or still to be copied from the source.</summary>
+    public bool IsShipping => State.Outboxes.Count > 0 || _source?.LeftCount > 0;
+
+    /// <summary>The number of offsets that it could read now.</summary>
+    public long UnreadCount => Math.Max(0, _partition.LastStableOffset - State.Position);
+
+    private ExchangeState State => _context.State;
+
+    /// <summary>Grows only when somebody else appends to the log.</summary>
+    private long ForeignCount => _partition.Log.LogEndOffset - Store.Blobs.AppendedCount;
+
+    /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
+    /// <param name="hasSpace">On a full disk it does only what lets retention go on, because that has to fit into the reserve.</param>
+    public bool RunTurn(InstructionReader instructions, bool hasSpace)
+    {
+        var foreignCount = ForeignCount;
+        var logEndOffset = foreignCount + Store.Blobs.AppendedCount;
+        _context.Instructions = instructions;
+        var wallClockMs = _context.WallClockMs;
+        var endOffset = _partition.HighWatermark.Current;
+        var position = State.Position;
+        _context.MustCommit = false;
+        if (!hasSpace && Retention.WaitsForReading)
+            _context.MustCommit |= ReadSome();
+        // Messages that were unroutable come before later ones.
+        if (hasSpace && !_dispatcher.Reroute())
+        {
+            _context.MustCommit |= ReadSome();
+            var horizonMs = _context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
+            FireDue(horizonMs, readCount: State.Position - position);
+        }
+
+        // A backlog waits in its source, not in the outboxes.
+        var isAllInFlight = _outboxes.Busy.TrueForAll(outbox => outbox.IsSiding || outbox.Stored.Count == outbox.Stored.InFlight?.Count);
+        if (hasSpace && _source is not null && State.Unroutable == 0 && isAllInFlight)
+            _context.MustCommit |= _source.Advance();
+        var hasStepped = _steps.RunAll();
+        Invariant.Check(State.Position >= position);
+        var mustCommit = _context.MustCommit || Store.HasWork;
+        if (mustCommit)
+            Commit();
+        // It need not read what it has just written.
+        if (State.Position == logEndOffset && ForeignCount == foreignCount)
+            State.Position = foreignCount + Store.Blobs.AppendedCount;
+        _memory.Set(Store.MemoryBytes + (_source?.MemoryBytes ?? 0));
+        return mustCommit || hasStepped || State.Position > position;
+    }
+
+    /// <summary>
+    /// Charges the costly routing since the last call, and returns for how long the exchange must pause. The exchanges of a tenant share
+    /// one account.
+    /// </summary>
+    public TimeSpan ChargeRouting()
+    {
+        var (steps, topic) = (_context.ChargedSteps, _context.Id.Topic);
+        _context.ChargedSteps = 0;
+        return TimeSpan.FromMilliseconds(steps == 0 ? 0 : _services.Debts.Charge(Tenants.Of(topic) ?? topic, steps));
+    }
+
+    /// <summary>The next step of a burst waits a moment for the shipments of the last one. But it keeps up with producers.</summary>
+    private void FireDue(long horizonMs, long readCount)
+    {
+        var awaitsShippers = _isBehind && readCount == 0 && State.Outboxes.Count > 0 && _steps.IsEmpty;
+        if (awaitsShippers && _services.Time.GetElapsedTime(_firedAt) < BurstPace.PauseMax)
+            return;
+        _dispatcher.FireDue(horizonMs, int.CreateSaturating(_services.Pace.MessagesPerTurn + readCount));
+        _firedAt = _services.Time.GetTimestamp();
+        _services.Pace.Note(ref _isBehind, _schedule.NextMs <= horizonMs);
+    }
+
+    private void Commit()
+    {
+        // Only work for messages counts, or the copies themselves could roll segments without end.
+        if (_context.MustCommit)
+            Retention.FollowRoll();
+        _outboxes.Busy.ForEach(outbox => outbox.NoteOwner());
+        State.Outboxes = _outboxes.Busy.ConvertAll(outbox => outbox.Stored);
+        // A wrong state must not be stored: the next load then begins at the last sound one.
+        Invariant.Check(State.Position <= _partition.Log.LogEndOffset && State.Unroutable >= 0);
+        Invariant.Check(State.Outboxes.TrueForAll(outbox => outbox.Count >= (outbox.InFlight?.Count ?? 1)));
+        Store.Commit(VersionPrefix.Encode(State), _services.StoreBytesMaxIn(_context.Memory));
+    }
+
+    /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
+    public void OnReplicated() => _steps.OnReplicated(_steps.RunCount);
+
+    /// <summary>Ends its shippers, and returns its memory.</summary>
+    public void Close()
+    {
+        _steps.Close();
+        _memory.Set(0);
+        _services.Pace.Note(ref _isBehind, isBehind: false);
+        _outboxes.Shipments.Set(0);
+    }
+
+    /// <summary>Counts the pending messages, lists the first ones, and says why they wait.</summary>
+    /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
+    public ExchangeReport Report(int pendingMax, string id)
+    {
+        var outboxes = _outboxes.Busy;
+        var oldestMs = outboxes
+            .Select(outbox => outbox.FirstDueMs)
+            .Concat(_dispatcher.Unroutable.Take(1).Select(first => first.DueMs))
+            .Append(_schedule.NextMs)
+            .Append(State.Position < _partition.LastStableOffset ? UnreadSinceMs() : long.MaxValue)
+            .Min();
+        var report = new ExchangeReport
+        {
+            Position = State.Position,
+            SourceLeft = _source?.LeftCount ?? 0,
+            SourceLost = State.SourceLost,
+            SourceId = State.SourceId,
+            SourceCopied = State.SourceCopied,
+            OwnerlessCrons = State.OwnerlessCrons,
+            Delayed = State.Delayed,
+            Prepared = State.Prepared,
+            InDoubt = State.InDoubt,
+            Undelivered = State.Unroutable + outboxes.Sum(outbox => outbox.Stored.Count),
+            LateMs = Math.Max(0, _context.WallClockMs - oldestMs),
+            WaitReasons =
+            [
+                .. outboxes
+                    .Where(outbox => outbox.WaitReason is not null)
+                    .Select(outbox => $"{WaitReasons.Target}{outbox.Topic} {outbox.WaitReason}"),
+            ],
+        };
+        if (_source?.WaitReason is { } reason)
+            report.WaitReasons.Add(reason);
+        if (State.Unroutable > 0)
+            report.WaitReasons.Add(WaitReasons.Unroutable);
+        if (State.SuspendedCrons > 0)
+            report.WaitReasons.Add(WaitReasons.CronsDenied);
+        if (State.Abandoned > 0)
+            report.WaitReasons.Add(WaitReasons.Undecided);
+        var due = outboxes
+            .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Topic}", message.DueMs))
+            .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));
+        var listed =
+            id.Length > 0
+                ? _schedule.Find(Encoding.UTF8.GetBytes(id)).Select(Describe)
+                : due.Concat(_schedule.All.Take(ListedEntriesMax).OfType<Scheduled>().Select(Describe));
+        report.Pending = [.. listed.Take(pendingMax)];
+        return report;
+    }
+
+    private long UnreadSinceMs()
+    {
+        using var cursor = new LogCursor(_partition.Log, State.Position, bytesMax: 1);
+        return cursor.MoveNext() ? cursor.Header.MaxTimestampMs : long.MaxValue;
+    }
+
+    private static ExchangeReport.Message Describe(Scheduled scheduled) =>
+        Describe(
+            scheduled.Message,
+            scheduled.Message.State() switch
+            {
+                MessageState.InDoubt or MessageState.Abandoned => "in doubt",
+                MessageState.Prepared => "prepared",
+                _ when scheduled.Message.Standing == (sbyte)CronStanding.Suspended =>
+                    $"suspended for {scheduled.Message.Author()?.Principal}",
+                _ => scheduled.Message.Cron is { } cron ? $"repeats at {cron}" : "delayed",
+            },
+            scheduled.AtMs == MessageSchedule.NeverMs ? scheduled.Message.DueMs : scheduled.AtMs
+        );
+
+    private static ExchangeReport.Message Describe(ExchangeMessage message, string state, long dueMs)
+    {
+        return new()
+        {
+            Offset = message.Offset,
+            State = state,
+            DueMs = dueMs,
+            Id = Shorten(message.Id),
+            Key = Shorten(message.Key),
+        };
+
+        static string? Shorten(ReadOnlyMemory<byte>? bytes) => ExchangeMessages.TextOf(bytes) is { } text ? Excerpt.Of(text) : null;
+    }
+
+    /// <summary>Hands new records to the dispatcher. True only for a producer's record, or each commit would cause another one.</summary>
+    private bool ReadSome()
+    {
+        var hasRead = false;
+        // The limit is larger than a turn, because the reader also skips the store's control records.
+        for (var left = 32L * ExchangeContext.TurnBytes; left > 0 && State.Position < _partition.LastStableOffset; )
+        {
+            var read = _partition.Reading.Read(State.Position, LeaderEpoch.None, ExchangeContext.TurnBytes / 2, minOneBatch: true, true);
+            using var slice = read.Slice ?? throw new IOException($"its log cannot be read at offset {State.Position}: {read.Error}");
+            using var bytes = new PooledBuffer(slice.Length);
+            slice.CopyTo(0, bytes.Span);
+            left -= slice.Length;
+            foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+            {
+                if (!batch.IsCrcValid())
+                {
+                    _partition.Faults.ReportDamage(State.Position);
+                    throw new IOException($"its log is damaged at offset {State.Position}");
+                }
+
+                _readUpToMs = batch.Header.MaxTimestampMs;
+                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Rules.SkipsAborted))
+                {
+                    hasRead = true;
+                    if (!TryAcceptAll(batch))
+                        return true;
+                }
+
+                State.Position = batch.Header.NextOffset;
+            }
+        }
+
+        return hasRead;
+    }
+
+    private bool TryAcceptAll(in RecordBatchView batch)
+    {
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            if (records.Current.Offset < State.Position)
+                continue;
+            if (_context.IsTurnFull)
+                return false;
+            if (!_dispatcher.TryAccept(ExchangeMessages.CopyOf(records.Current), records.Current.TimestampMs))
+                return false;
+            State.Position = records.Current.Offset + 1;
+        }
+
+        return records.Fault == RecordFault.None
+            ? true
+            : throw new IOException($"the record at offset {State.Position} cannot be read: {records.Fault.Describe()}");
+    }
+
+    /// <summary>Goes on with the messages that an incomplete store still has.</summary>
+    private void Recount()
+    {
+        _schedule.Recount();
+        State.Unroutable = _dispatcher.Unroutable.LongCount();
+        foreach (var outbox in _outboxes.Busy)
+        {
+            outbox.Stored.Count = outbox.Messages.LongCount();
+            outbox.Stored.InFlight = null;
+        }
+    }
+}

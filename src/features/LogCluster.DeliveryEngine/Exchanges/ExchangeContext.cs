@@ -1,0 +1,116 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Records;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+using LogCluster.Storage.Directories;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>The store, the state and the settings of one loaded partition of an exchange, for all its parts. Not thread-safe.</summary>
+internal sealed class ExchangeContext(
+    TopicPartition id,
+    LogStore store,
+    InstructionReader instructions,
+    MemoryBudget memory,
+    TimeProvider time
+)
+{
+    private const int TurnSteps = 10 * Router.StepsMax;
+
+    private static int StepBytesMin => Knob.Of(16 << 10, min: 256);
+
+    /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
+    public static int TurnBytes => Knob.Of(512 << 10, min: 256);
+
+    public TopicPartition Id => id;
+
+    public LogStore Store => store;
+
+    public ExchangeState State { get; } = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
+
+    /// <summary>The state has changed in this turn. The store notices changes of its trees by itself.</summary>
+    public bool MustCommit { get; set; }
+
+    /// <summary>Has the settings of the exchange. Each turn begins with the newest ones.</summary>
+    public InstructionReader Instructions { get; set; } = instructions;
+
+    /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
+    public ExchangeSource? Source { get; } = instructions.Settings.Source;
+
+    public ExchangeRules Rules { get; init; } = ExchangeRules.Right;
+
+    public ExchangeMetrics? Metrics { get; init; }
+
+    /// <summary>Judges the authors of cron messages; null lets all pass.</summary>
+    public OwnerGuard? Owners { get; init; }
+
+    public long WallClockMs => time.WallClockMs();
+
+    /// <summary>The memory that all exchanges of its tenant share.</summary>
+    public MemoryBudget Memory => memory;
+
+    /// <summary>How much a turn may change now: <see cref="TurnBytes"/>, or less when memory is short.</summary>
+    public int StepBytes => (int)Math.Min(TurnBytes, Math.Max(StepBytesMin, memory.FreeBytes / 16));
+
+    /// <summary>The costly routing of this turn; see <see cref="RoutingWork.ChargedSteps"/>.</summary>
+    public long ChargedSteps { get; set; }
+
+    /// <summary>The turn has changed or routed so much that it reads no further record.</summary>
+    public bool IsTurnFull => Store.UncommittedBytes >= StepBytes || ChargedSteps >= TurnSteps;
+
+    public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
+
+    public void Count(ExchangeOutcome outcome) => Metrics?.Count(Id.Topic, outcome, 1);
+
+    public void OnDelivered(int count, long firstDueMs) => Metrics?.Delivered(Id.Topic, count, Math.Max(0, WallClockMs - firstDueMs));
+}
+
+/// <summary>The parts of a node that its exchanges use. Thread-safe.</summary>
+public sealed record ExchangeServices(
+    NodeRuntime Runtime,
+    NodeReplication Replication,
+    LiveConfig Live,
+    LogDirectorySet Directories,
+    InternalProducer Producer,
+    InternalConsumer Consumer,
+    ExchangeRules Rules
+)
+{
+    private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
+
+    /// <summary>The decoded pages and indexes of all stores.</summary>
+    public BudgetedCache<(BlobLog, long), object> Cache { get; } =
+        new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
+
+    public BurstPace Pace { get; } = new();
+
+    public RoutingDebts Debts { get; } = new(Runtime.Time);
+
+    internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
+
+    /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
+    public ExchangeMetrics? Metrics { get; set; }
+
+    /// <summary>The number of partitions of exchanges that this node leads.</summary>
+    public int LedCount { get; set; }
+
+    /// <summary>The memory for the recent changes of one store. Stores divide half of the budget, and give way when it runs low.</summary>
+    public long StoreBytesMaxIn(MemoryBudget share) => Math.Min(share.FreeBytes, share.LimitBytes / Math.Max(1, LedCount)) / 2;
+
+    public TimeProvider Time => Runtime.Time;
+
+    public MetadataImage Image => Replication.Image;
+
+    public NodeConfig Config => Live.Current;
+}

@@ -1,0 +1,258 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// Runs the turns of an <see cref="Exchange"/> for one leader epoch, and loads it again after a failure. An idle exchange sleeps until
+/// a record comes, or a message or retention is due. After a while it writes its memtables, to free their memory. Thread-safe.
+/// </summary>
+public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services)
+{
+    /// <summary>Messages with shorter delays leave from memory, without being written as tables.</summary>
+    private static readonly TimeSpan FreeMemoryAfter = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SleepMax = TimeSpan.FromDays(1);
+
+    /// <summary>A busy exchange publishes its report so often, and looks whether an obstacle has gone.</summary>
+    private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
+
+    private readonly AsyncLock _turn = new();
+    private readonly PartitionWatch _watch = new(partition, services.Time);
+    private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
+    private Exchange? _exchange;
+    private volatile ExchangeReport _lastReport = new();
+    private long _reportedAt = services.Time.GetTimestamp();
+    private long _cleanedAt = services.Time.GetTimestamp();
+    private long _workedAt;
+    private long _pendingBytes;
+
+    /// <summary>The first needed offset as of a high watermark, which stands still while replicas are missing.</summary>
+    private (long HighWatermark, long Offset) _needed;
+
+    public Partition Partition => partition;
+
+    public LeaderEpoch Epoch => epoch;
+
+    /// <summary>The counts of the exchange for metrics. They are at most a tick old, and list no messages.</summary>
+    public ExchangeReport LastReport => _lastReport;
+
+    /// <summary>How long the oldest undelivered message has been due. That grows while the exchange sleeps.</summary>
+    public long LateMs =>
+        _lastReport.LateMs + (_lastReport.Undelivered > 0 ? (long)services.Time.GetElapsedTime(_reportedAt).TotalMilliseconds : 0);
+
+    /// <summary>An upper estimate of the messages in its store, after the last turn.</summary>
+    public long PendingBytes => Volatile.Read(ref _pendingBytes);
+
+    private InstructionReader Instructions =>
+        InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
+
+    /// <summary>True a few megabytes before producers are refused. Retention then waits for no interval.</summary>
+    private bool IsDiskFull => !services.Directories.Of(partition.Log).HasFreeSpace;
+
+    private bool IsLeading => !_watch.IsClosed && partition.Producing.CanAppendAs(epoch);
+
+    /// <summary>Leads the exchange until <see cref="Close"/>. It never fails.</summary>
+    public async Task RunAsync()
+    {
+        await Task.Yield();
+        while (!_watch.IsClosed)
+        {
+            try
+            {
+                await LeadAsync();
+            }
+            catch (Exception e)
+            {
+                // After the end of the leadership, the log may change under a turn.
+                if (IsLeading)
+                    OnFailure(e);
+            }
+
+            _exchange?.Close();
+            await InTurnAsync(() => _exchange = null);
+            await _watch.PauseAsync(Tick);
+        }
+    }
+
+    public void Close() => _watch.Close();
+
+    /// <summary>Asks for another turn.</summary>
+    public void Wake() => _watch.Wake();
+
+    /// <summary>How far the exchange is behind its producers, in offsets; null while it is being loaded.</summary>
+    public Task<long?> CountUnreadAsync() => InTurnAsync(() => _exchange?.UnreadCount);
+
+    /// <summary>A fresh report with the first pending messages; null while the exchange is being loaded.</summary>
+    public Task<ExchangeReport?> ReportAsync(int pendingMax, string id) =>
+        InTurnAsync(() =>
+        {
+            try
+            {
+                if (_exchange is { } exchange)
+                    return Report(exchange, pendingMax, id);
+                return _lastReport.WaitReasons.Count > 0 ? _lastReport : null;
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+        });
+
+    private async Task LeadAsync()
+    {
+        // The former leader may have acknowledged a cancellation that is still above this leader's high watermark.
+        await WaitForHighWatermarkAsync(partition.Log.LogEndOffset);
+        if (!IsLeading)
+            return;
+        var exchange = await InTurnAsync(Load);
+        _workedAt = services.Time.GetTimestamp();
+        for (_watch.Mark(); IsLeading; _watch.Mark())
+        {
+            var sleep = await InTurnAsync(() => Work(exchange));
+            await Task.Yield();
+            var pause = exchange.ChargeRouting();
+            if (pause > TimeSpan.Zero)
+                await _watch.PauseAsync(pause);
+            await _watch.WaitAsync(sleep > pause ? sleep - pause : TimeSpan.Zero, wantsRecords: true);
+        }
+    }
+
+    /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>
+    private TimeSpan Work(Exchange exchange)
+    {
+        var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Rules.WaitsForCommit;
+        if (isReplicated)
+            exchange.OnReplicated();
+        CleanWithoutReplicas();
+        var sleep = isReplicated && partition.Producing.HasEnoughInSync ? RunTurn(exchange) : Tick;
+        if (services.Time.GetElapsedTime(_reportedAt) >= Tick)
+            Publish(Report(exchange, pendingMax: 0, id: ""));
+        return sleep;
+    }
+
+    private TimeSpan RunTurn(Exchange exchange)
+    {
+        var isFull = IsDiskFull;
+        var cleanInterval = isFull || ExchangeRetention.EndsEarly(partition, services) ? Tick : services.Config.LogRetentionCheckInterval;
+        if (services.Time.GetElapsedTime(_cleanedAt) >= cleanInterval)
+        {
+            _cleanedAt = services.Time.GetTimestamp();
+            exchange.Retention.DeleteOldRecords();
+        }
+
+        var idleTime = services.Time.GetElapsedTime(_workedAt);
+        if (!isFull && idleTime >= FreeMemoryAfter)
+            exchange.Store.FreeMemory();
+        var hasWorked = exchange.RunTurn(
+            Instructions,
+            hasSpace: !isFull || services.Directories.Of(partition.Log).Capacity.UsableBytes > 0
+        );
+        Volatile.Write(ref _pendingBytes, exchange.Store.LiveBytes + exchange.Store.MemoryBytes);
+        if (hasWorked || isFull)
+        {
+            _workedAt = services.Time.GetTimestamp();
+            return hasWorked ? TimeSpan.Zero : Tick;
+        }
+
+        var sleepMs = Math.Min(
+            exchange.NextDueMs - services.Runtime.WallClockMs,
+            (cleanInterval - services.Time.GetElapsedTime(_cleanedAt)).TotalMilliseconds
+        );
+        if (exchange.IsShipping || _reportedAt <= _workedAt)
+            sleepMs = Math.Min(sleepMs, Tick.TotalMilliseconds);
+        else if (idleTime < FreeMemoryAfter)
+            sleepMs = Math.Min(sleepMs, (FreeMemoryAfter - idleTime).TotalMilliseconds);
+        return TimeSpan.FromMilliseconds(Math.Clamp(sleepMs, 1, SleepMax.TotalMilliseconds));
+    }
+
+    private ExchangeReport Report(Exchange exchange, int pendingMax, string id)
+    {
+        var report = exchange.Report(pendingMax, id);
+        if (IsDiskFull)
+            report.WaitReasons.Add(WaitReasons.DiskFull);
+        return report;
+    }
+
+    /// <summary>Replicas with full disks leave the ISR, and come back only when the leader has deleted records.</summary>
+    private void CleanWithoutReplicas()
+    {
+        if (partition.Producing.HasEnoughInSync)
+            return;
+        ExchangeRetention.DeleteUnneeded(partition, services, () =>
+        {
+            var highWatermark = partition.HighWatermark.Current;
+            if (_needed.HighWatermark != highWatermark)
+                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(), highWatermark, services.Rules));
+            return _needed.Offset;
+        });
+    }
+
+    private BlobLog NewBlobLog() => new(partition, epoch, services.Cache, services.Time);
+
+    private Exchange Load()
+    {
+        var store = new LogStore(NewBlobLog(), services.Rules);
+        if (store.IsIncomplete)
+            services.Runtime.Failures.Report(
+                FailureDomain.Partition,
+                $"{partition.TopicPartition}",
+                new InvalidDataException(
+                    "Pending messages are lost: the start of the log was deleted while it was no exchange, as on a node of Kafka."
+                )
+            );
+        return _exchange = new(partition, store, Instructions, services, Wake);
+    }
+
+    private void OnFailure(Exception failure)
+    {
+        var report = _lastReport;
+        Publish(
+            new()
+            {
+                Delayed = report.Delayed,
+                Prepared = report.Prepared,
+                InDoubt = report.InDoubt,
+                Undelivered = report.Undelivered,
+                SourceLeft = report.SourceLeft,
+                LateMs = report.LateMs + (long)Tick.TotalMilliseconds,
+                WaitReasons = [failure.Message.TrimEnd('.')],
+            }
+        );
+        if (failure is not IOException)
+            services.Runtime.Failures.Report(FailureDomain.Partition, $"{partition.TopicPartition}", failure);
+    }
+
+    private void Publish(ExchangeReport report)
+    {
+        foreach (var reason in report.WaitReasons.Except(_lastReport.WaitReasons, StringComparer.Ordinal))
+            LogExchangeStuck(_logger, partition.TopicPartition, reason);
+        _lastReport = report;
+        _reportedAt = services.Time.GetTimestamp();
+    }
+
+    private async Task WaitForHighWatermarkAsync(long offset)
+    {
+        for (_watch.Mark(); IsLeading && partition.HighWatermark.Current < offset; _watch.Mark())
+        {
+            CleanWithoutReplicas();
+            await _watch.WaitAsync(Tick, wantsRecords: true);
+        }
+    }
+
+    private async Task<T> InTurnAsync<T>(Func<T> step)
+    {
+        using var turn = await _turn.AcquireAsync();
+        return step();
+    }
+
+    [LoggerMessage(EventId = EventIds.ExchangeStuck, Level = LogLevel.Warning, Message = "Messages of exchange {Partition} wait: {Reason}")]
+    private static partial void LogExchangeStuck(ILogger logger, TopicPartition partition, string reason);
+}

@@ -1,0 +1,114 @@
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// Applies retention to all records of an exchange that are neither unread nor pending. The tables of the store hold it back, so it has
+/// them copied to the end of the log: when it must, and in advance when that is cheap. So an exchange that cannot write, for lack of
+/// space or of replicas, can still be emptied. Throws <see cref="IOException"/>. Not thread-safe.
+/// </summary>
+internal sealed class ExchangeRetention(Partition partition, LogStore store, ExchangeState state, ExchangeServices services)
+{
+    /// <summary>A copy in advance must release so many times its size.</summary>
+    private const int ReleasedFactorMin = 8;
+
+    /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
+    private long _purgedBytes;
+
+    /// <summary>The active segment at the last call of <see cref="FollowRoll"/>.</summary>
+    private long _activeBaseOffset;
+
+    /// <summary>Unread records keep retention from deleting even the first segment.</summary>
+    public bool WaitsForReading => partition.Log.View.EndOffsetOf(0) > state.Position && FirstRetainedOffset > state.Position;
+
+    private long FirstRetainedOffset => FirstRetainedOffsetOf(partition, services);
+
+    /// <summary>
+    /// The topic belongs to a delayed exchange of AMQP, and its disk is short of space. No user has chosen its retention, so that ends now
+    /// for all sealed segments.
+    /// </summary>
+    public static bool EndsEarly(Partition partition, ExchangeServices services) =>
+        QueueResources.QueueIdOf(ConfigResource.Topic(partition.TopicPartition.Topic), services.Replication.Image) is not null
+        && partition.Log.SegmentCount > 1
+        && services.Directories.Of(partition.Log).IsShortOfSpace;
+
+    /// <summary>Deletes what the last replicated commit does not need, for an exchange that cannot run turns.</summary>
+    /// <param name="findNeededOffset">Mostly <see cref="FindNeededOffset"/>. It is called only if some records are old enough.</param>
+    public static void DeleteUnneeded(Partition partition, ExchangeServices services, Func<long> findNeededOffset)
+    {
+        var retainedFrom = FirstRetainedOffsetOf(partition, services);
+        if (retainedFrom > partition.Log.LogStartOffset)
+            DeleteBelow(partition, Math.Min(retainedFrom, findNeededOffset()));
+    }
+
+    /// <summary>The first offset that the last commit below the high watermark needs. No later commit needs an earlier one.</summary>
+    public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreRules rules)
+    {
+        var committed = new LogStore(blobs, rules, highWatermark);
+        return Math.Min(committed.NeededFromOffset, VersionPrefix.Decode<ExchangeState>(committed.LoadedState)?.Position ?? 0);
+    }
+
+    /// <summary>Call it only when the last turn is replicated.</summary>
+    public void DeleteOldRecords()
+    {
+        var log = partition.Log;
+        var retainedFrom = Math.Min(state.Position, FirstRetainedOffset);
+        var deletable = services.Rules.DeletableBelow(retainedFrom, store.NeededFromOffset);
+        DeleteBelow(partition, deletable);
+        EndPurge();
+        // Copying the tables is worth it once more than half of the log is garbage.
+        if (deletable >= retainedFrom || log.SizeBytes <= 2 * (store.LiveBytes - state.RemovedBytes))
+            return;
+        // Copies in an expired segment would keep it on the disk.
+        if (retainedFrom == log.LogEndOffset)
+            log.Roll(services.Runtime.WallClockMs);
+        RewriteBelow(retainedFrom);
+    }
+
+    /// <summary>Has a small store move along into each new segment. Call it before a commit.</summary>
+    public void FollowRoll()
+    {
+        var view = partition.Log.View;
+        if (view.ActiveBaseOffset == _activeBaseOffset || store.IsMerging)
+            return;
+        _activeBaseOffset = view.ActiveBaseOffset;
+        EndPurge();
+        if (view.SealedBytesFrom(store.NeededFromOffset) > ReleasedFactorMin * store.LiveBytes)
+            RewriteBelow(_activeBaseOffset);
+    }
+
+    private void RewriteBelow(long offset)
+    {
+        if (!store.IsMerging)
+            _purgedBytes = state.RemovedBytes;
+        store.RewriteBelow(offset);
+    }
+
+    private void EndPurge()
+    {
+        if (store.IsMerging)
+            return;
+        state.RemovedBytes -= _purgedBytes;
+        _purgedBytes = 0;
+    }
+
+    private static long FirstRetainedOffsetOf(Partition partition, ExchangeServices services)
+    {
+        var endOffset = partition.RemovableEndOffset;
+        var offset = partition.Log.Retention.FirstRetainedOffset(endOffset, services.Runtime.WallClockMs);
+        return EndsEarly(partition, services) ? Math.Max(offset, Math.Min(partition.Log.View.ActiveBaseOffset, endOffset)) : offset;
+    }
+
+    private static void DeleteBelow(Partition partition, long offset)
+    {
+        if (offset <= partition.Log.LogStartOffset)
+            return;
+        // The copies must be on the disk before their originals go.
+        partition.Log.Flush();
+        _ = partition.DeleteBelow(offset);
+    }
+}

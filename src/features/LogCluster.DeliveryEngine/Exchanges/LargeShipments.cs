@@ -1,0 +1,34 @@
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// Lets the large messages of all exchanges of a node leave a few at a time, while memory is short. Each holds a ticket during its first
+/// attempt. Tickets expire, so a slow target holds up the others only for a moment. Thread-safe.
+/// </summary>
+/// <param name="bytesMax">For all tickets together. The last one may exceed it.</param>
+internal sealed class LargeShipments(long bytesMax, TimeProvider time)
+{
+    private static readonly TimeSpan TicketTimeMax = TimeSpan.FromSeconds(2);
+
+    private readonly Lock _lock = new();
+    private readonly List<(Outbox Holder, long Bytes, long TakenAt)> _tickets = [];
+
+    public bool TryBegin(Outbox holder, long bytes)
+    {
+        lock (_lock)
+        {
+            while (_tickets is [var oldest, ..] && time.GetElapsedTime(oldest.TakenAt) >= TicketTimeMax)
+                _tickets.RemoveAt(0);
+            if (_tickets.Sum(ticket => ticket.Bytes) > bytesMax)
+                return false;
+            _tickets.Add((holder, bytes, time.GetTimestamp()));
+            return true;
+        }
+    }
+
+    /// <summary>Returns the ticket of an outbox, if it has one.</summary>
+    public void End(Outbox holder)
+    {
+        lock (_lock)
+            _tickets.RemoveAll(ticket => ticket.Holder == holder);
+    }
+}

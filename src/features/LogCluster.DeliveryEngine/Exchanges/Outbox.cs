@@ -1,0 +1,335 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Rules;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// The due messages for one target topic, in order, as the source of a <see cref="Shipper"/>. That runs as long as the outbox has messages.
+/// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
+/// <para>
+/// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
+/// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a right, all wait.
+/// </para>
+/// </summary>
+internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
+    : IShipmentSource
+{
+    /// <summary>Ends the stored name of a siding. No topic has this character.</summary>
+    private const char SidingMark = '#';
+
+    /// <summary>The memory of a message in a shipment, beside its bytes there and in its batch.</summary>
+    private const int DeliveryBytes = 600;
+
+    /// <summary>A shipment of this memory never waits for the budget.</summary>
+    private const int MemoryBytesMin = 16 << 10;
+
+    private static readonly TimeSpan MemoryPause = TimeSpan.FromMilliseconds(20);
+
+    private Shipper? _shipper;
+
+    /// <summary>The messages of the current shipment.</summary>
+    private List<Delivery> _deliveries = [];
+    private long _chargedBytes;
+    private long? _firstDueMs;
+    private DeliveryTarget? _target;
+    private long _targetImageOffset = -1;
+    private int _shipmentCount;
+
+    /// <summary>The first message, if the target has just refused it alone, although its settings here allow it.</summary>
+    private (OutgoingRecord Record, string Reason)? _refused;
+
+    /// <summary>Why <see cref="_target"/> cannot take the first message. So one that waits is neither kept nor read again.</summary>
+    private (InstructionReader Settings, string Reason)? _obstacle;
+
+    /// <summary>The memory that the first message waits for; 0 if it does not.</summary>
+    private long _awaitedBytes;
+
+    public ExchangeState.Outbox Stored => stored;
+
+    /// <summary>The messages, under the key (serial, 0).</summary>
+    public SortedTree Queue { get; } = exchange.Store.Tree($">{stored.Topic}");
+
+    public IEnumerable<ExchangeMessage> Messages => Entries().Select(entry => ExchangeMessages.Decode(entry.Value));
+
+    public long FirstDueMs => (_firstDueMs ??= Messages.FirstOrDefault()?.DueMs) ?? long.MaxValue;
+
+    public bool IsClosed => all.Steps.IsClosed;
+
+    public string Topic => stored.Topic.TrimEnd(SidingMark);
+
+    public bool IsSiding => stored.Topic.EndsWith(SidingMark);
+
+    public bool IsEmpty => stored.Count == 0;
+
+    public string? WaitReason { get; private set; }
+
+    public Sender? Owner => exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(Topic) ?? Caller.TryParse(stored.Owner));
+
+    /// <summary>The target is the exchange itself; see <see cref="Relays"/>. A refused relay holds up no other one.</summary>
+    private bool HasRelays => Topic == exchange.Id.Topic;
+
+    private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
+
+    private IEnumerable<Delivery> Deliveries => Entries().Select(DeliveryOf);
+
+    /// <summary>Counts a message that was put into <see cref="Queue"/>.</summary>
+    public void OnAdded()
+    {
+        stored.Count++;
+        if (stored.Count == 1)
+            StartShipping();
+    }
+
+    /// <summary>Stores the owner with the messages. Otherwise it could free them from its rights by removing their binding.</summary>
+    public void NoteOwner() => stored.Owner = $"{Owner?.Caller}";
+
+    public void StartShipping()
+    {
+        _shipper ??= new(this, services.Producer, exchange.Rules.Shipping, services.Time);
+        all.Steps.Watch(_shipper.ShipAllAsync());
+    }
+
+    public async Task<bool> RunAndReplicateAsync(Action step)
+    {
+        if (_chargedBytes > MemoryBytesMin)
+            services.LargeShipments.End(this);
+        if (_awaitedBytes > 0)
+            await Task.Delay(MemoryPause, services.Time);
+        return await all.Steps.RunAndReplicateAsync(() =>
+        {
+            step();
+            var sizeBytes = _deliveries.Sum(MemoryOf);
+            all.Shipments.Set(all.Shipments.Bytes - _chargedBytes + sizeBytes);
+            _chargedBytes = sizeBytes;
+        });
+    }
+
+    public Shipment? Resume()
+    {
+        if (stored.InFlight is not { } shipment)
+            return null;
+        FindTarget(services.Image);
+        _deliveries = [.. Deliveries.Take(shipment.Count).Select(Fit)];
+        var records = _deliveries.ToLookup(PartitionOf, delivery => delivery.Record);
+        return new(
+            shipment.TopicId,
+            shipment.Batches.ConvertAll(one => new OutgoingBatch(one.Partition, [.. records[one.Partition]], one.ProducerId, one.Sequence)),
+            shipment.ImageOffset
+        );
+    }
+
+    /// <summary>
+    /// Takes the first messages that the target treats alike. If it accepts them, they are the next shipment. If it would refuse them, they
+    /// become dead letters without an attempt, so they take no others with them. Without a dead-letter topic the whole outbox waits.
+    /// </summary>
+    public Shipment? Plan(int recordsMax)
+    {
+        var image = services.Image;
+        FindTarget(image);
+        _deliveries = [];
+        var owners = services.Producer.Owners;
+        if (
+            _target is not null
+            && owners.FindDenial(Owner, StandingWork.RightsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
+        )
+        {
+            WaitReason = $"{WaitReasons.TargetDenied} {denial}";
+            return null;
+        }
+
+        WaitReason = ReferenceEquals(_obstacle?.Settings, exchange.Instructions) ? _obstacle?.Reason : null;
+        var hasWaited = _awaitedBytes > 0;
+        if (WaitReason is not null || (hasWaited && !TryAfford(_awaitedBytes)))
+            return null;
+        var first = Fit(Deliveries.First());
+        var hasOtherPlace =
+            (all.CanDeadLetter(Topic) && !HasRelays) || (_target is not null && !IsSiding && (HasRelays || IsDeadLetter(first.Message)));
+        // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
+        var refusal = first.Refusal
+            ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
+        WaitReason = hasOtherPlace ? null : refusal ?? _refused?.Reason;
+        _obstacle = refusal is null || hasOtherPlace ? null : (exchange.Instructions, refusal);
+        // Many outboxes may make dead letters in one turn. Those that find it full go on in the next one.
+        if (refusal is not null && (!hasOtherPlace || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
+            return null;
+        if (refusal is null && !hasWaited && !TryAfford(MemoryOf(first)))
+            return null;
+
+        _deliveries = [first];
+        var memory = Math.Max(MemoryBytesMin, all.ShipmentMemoryBytes) - MemoryOf(first);
+        var bytesMax = Math.Min(ShipmentBytesMax, owners.BytesMax(Owner, QuotaKeys.Produce));
+        var room = Math.Min(bytesMax, _target?.BatchBytesMax ?? int.MaxValue) - first.Record.SizeBytesMax;
+        foreach (var delivery in Deliveries.Take(recordsMax).Skip(1).TakeWhile(next => next.Record.SizeBytesMax <= room).Select(Fit))
+        {
+            room -= delivery.Record.SizeBytesMax;
+            memory -= MemoryOf(delivery);
+            if (room < 0 || memory < 0 || delivery.Refusal != refusal)
+                break;
+            _deliveries.Add(delivery);
+        }
+
+        if (refusal is not null)
+        {
+            _deliveries.ForEach(delivery => SetAside(delivery.Message, refusal));
+            RemoveDeliveries();
+            return null;
+        }
+
+        var topic = _target!.Topic;
+        stored.InFlight = new()
+        {
+            TopicId = topic.Id,
+            ImageOffset = image.NextOffset,
+            PartitionCount = topic.Partitions.Count,
+            KeylessPartition = (_shipmentCount++ & int.MaxValue) % topic.Partitions.Count,
+            Count = _deliveries.Count,
+        };
+        var batches = _deliveries.GroupBy(PartitionOf, delivery => delivery.Record);
+        return new(topic.Id, [.. batches.Select(records => new OutgoingBatch(records.Key, [.. records]))], image.NextOffset);
+    }
+
+    public void Store(Shipment? shipment)
+    {
+        Invariant.Check(stored.InFlight?.Count == _deliveries.Count);
+        exchange.MustCommit = true;
+        if (shipment is null)
+            stored.InFlight = null;
+        else
+            stored.InFlight!.Batches = shipment.Batches.ConvertAll(batch => new ExchangeState.Batch
+            {
+                Partition = batch.Partition,
+                ProducerId = batch.ProducerId,
+                Sequence = batch.Sequence,
+            });
+    }
+
+    public void OnError(OutgoingBatch batch, ErrorCode error) => WaitReason = $"answers {error} for partition {batch.Partition}";
+
+    public void Complete(IReadOnlyList<OutgoingBatch> refused)
+    {
+        var kept =
+            refused.Count == 0 ? [] : _deliveries.FindAll(delivery => refused.Any(batch => batch.Partition == PartitionOf(delivery)));
+        var reason = WaitReason;
+        if (kept.Count < _deliveries.Count)
+        {
+            if (!HasRelays)
+                exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
+            RemoveDeliveries();
+            // Their old keys put them before all later messages.
+            kept.ForEach(delivery => Queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));
+            stored.Count += kept.Count;
+        }
+        else
+        {
+            Store(null);
+        }
+
+        _refused = kept is [var alone] ? (alone.Record, reason!) : null;
+        WaitReason = all.CanDeadLetter(Topic) ? null : _refused?.Reason;
+    }
+
+    /// <summary>
+    /// Whether a message may leave now. A shipment keeps its memory until it has arrived. So the second half of the budget is only for
+    /// targets that can take it.
+    /// </summary>
+    private bool TryAfford(long bytes)
+    {
+        var memory = exchange.Memory;
+        _awaitedBytes = 0;
+        if (bytes <= MemoryBytesMin || memory.FreeBytes >= memory.LimitBytes / 2)
+            return true;
+        if (_target is { IsWritable: false })
+            WaitReason = "has a partition that is offline, or has too few replicas in sync";
+        else if (all.Shipments.Bytes - _chargedBytes < memory.LimitBytes && services.LargeShipments.TryBegin(this, bytes))
+            return true;
+        _awaitedBytes = bytes;
+        return false;
+    }
+
+    private static long MemoryOf(Delivery delivery) => DeliveryBytes + (2L * delivery.StoredBytes);
+
+    private IEnumerable<StoreEntry> Entries()
+    {
+        exchange.Store.WriteShared();
+        return Queue.All();
+    }
+
+    private void FindTarget(MetadataImage image)
+    {
+        if (_targetImageOffset == image.NextOffset)
+            return;
+        _targetImageOffset = image.NextOffset;
+        var hadTarget = _target is not null;
+        _target = DeliveryTarget.Find(Topic, image, services.Config);
+        // A target that is still missing refuses for the same reason.
+        if (hadTarget || _target is not null)
+            _obstacle = null;
+    }
+
+    private Delivery Fit(Delivery delivery)
+    {
+        var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, WaitReasons.Missing);
+        if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
+            record = _target?.Compress(record, codec) ?? record;
+        return delivery with { Record = record, Refusal = refusal };
+    }
+
+    private bool IsDeadLetter(ExchangeMessage message) =>
+        Topic == exchange.Instructions.Settings.DeadLetterTopic && message.Find(QueueHeaders.DeadTopic) is not null;
+
+    /// <summary>Depends only on the stored shipment, so that a new leader makes the same batches.</summary>
+    private int PartitionOf(Delivery delivery) =>
+        delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
+        : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
+        : stored.InFlight!.KeylessPartition;
+
+    private void SetAside(ExchangeMessage message, string refusal)
+    {
+        if (HasRelays && Relays.TryTakeBack(message))
+            all.RelayRefused(message);
+        else if (HasRelays || !all.TryDeadLetter(message, Topic, $"its target {refusal}"))
+            all.Add(message, Topic + SidingMark);
+    }
+
+    private void RemoveDeliveries()
+    {
+        Invariant.Check(_deliveries.Count <= stored.Count);
+        Queue.TrimThrough(_deliveries[^1].Key);
+        exchange.MustCommit = true;
+        stored.Count -= _deliveries.Count;
+        stored.InFlight = null;
+        _deliveries = [];
+        _firstDueMs = null;
+        _refused = null;
+        WaitReason = null;
+    }
+
+    private Delivery DeliveryOf(StoreEntry entry)
+    {
+        var message = ExchangeMessages.Decode(entry.Value);
+        var headers = message.Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
+        var origin =
+            message.IsCopy ? new(exchange.Source!.Topic, exchange.Id.Partition)
+            : message.IsRelayed() ? new(exchange.Id.Topic, message.RelayedFrom)
+            : exchange.Id;
+        headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, Topic).ToString()));
+        return new(
+            entry.Key,
+            entry.SizeBytes,
+            message,
+            new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null)
+        );
+    }
+
+    /// <summary>A message of the outbox, with the record that its target gets.</summary>
+    private sealed record Delivery(StoreKey Key, int StoredBytes, ExchangeMessage Message, OutgoingRecord Record, string? Refusal = null);
+}

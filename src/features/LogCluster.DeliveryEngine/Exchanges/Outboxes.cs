@@ -1,0 +1,81 @@
+using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.DeliveryEngine.Store;
+using LogCluster.Protocol;
+using LogCluster.Rules;
+
+namespace LogCluster.DeliveryEngine.Exchanges;
+
+/// <summary>
+/// The messages of one partition of an exchange that are due, in one <see cref="Outbox"/> for each target. Not thread-safe.
+/// </summary>
+internal sealed class Outboxes : IOutboxes
+{
+    private readonly ExchangeContext _exchange;
+    private readonly ExchangeServices _services;
+    private readonly SortedDictionary<string, Outbox> _byTopic = new(StringComparer.Ordinal);
+
+    /// <summary>The targets of the last message, which the next one mostly has too.</summary>
+    private (string[] Topics, Outbox[] Outboxes, SortedTree[] Queues) _last = ([], [], []);
+
+    public Outboxes(ExchangeContext exchange, TurnSteps steps, ExchangeServices services)
+    {
+        _exchange = exchange;
+        _services = services;
+        Steps = steps;
+        Shipments = new(exchange.Memory);
+        foreach (var stored in exchange.State.Outboxes)
+            _byTopic[stored.Topic] = new(exchange, this, stored, services);
+    }
+
+    public TurnSteps Steps { get; }
+
+    /// <summary>The memory of the shipments in flight.</summary>
+    public MemoryCharge Shipments { get; }
+
+    /// <summary>The memory for the next shipment: all outboxes together take at most a part of what is free.</summary>
+    public long ShipmentMemoryBytes => _exchange.Memory.FreeBytes / (8 + (2 * _byTopic.Count));
+
+    /// <summary>Gets a due message that the exchange's other partition does not take, to route it from here.</summary>
+    public required Action<ExchangeMessage> RelayRefused { get; init; }
+
+    /// <summary>The outboxes that hold messages.</summary>
+    public List<Outbox> Busy => [.. _byTopic.Values.Where(outbox => !outbox.IsEmpty)];
+
+    public void Add(ExchangeMessage message, params ReadOnlySpan<string> topics)
+    {
+        var encoded = VersionPrefix.Encode(message);
+        if (!topics.SequenceEqual(_last.Topics))
+        {
+            var outboxes = Array.ConvertAll(topics.ToArray(), OutboxOf);
+            _last = ([.. topics], outboxes, Array.ConvertAll(outboxes, outbox => outbox.Queue));
+        }
+
+        var key = new StoreKey(_exchange.State.NextSerial++, 0);
+        if (_last.Queues is [var only])
+            only.Put(key, encoded);
+        else
+            _exchange.Store.PutShared(_last.Queues, key, encoded);
+        foreach (var outbox in _last.Outboxes)
+            outbox.OnAdded();
+    }
+
+    private Outbox OutboxOf(string topic) =>
+        _byTopic.TryGetValue(topic, out var known) ? known : _byTopic[topic] = new(_exchange, this, new() { Topic = topic }, _services);
+
+    /// <summary>Whether messages that this topic refuses have a dead-letter topic to go to.</summary>
+    public bool CanDeadLetter(string topic) => _exchange.Instructions.Settings.DeadLetterTopic is { } dead && dead != topic;
+
+    public bool TryDeadLetter(ExchangeMessage message, string topic, string reason)
+    {
+        if (!CanDeadLetter(topic))
+            return false;
+        Add(
+            message.With(_exchange.WallClockMs, (QueueHeaders.DeadTopic, topic), (QueueHeaders.DeadReason, reason)),
+            _exchange.Instructions.Settings.DeadLetterTopic!
+        );
+        _exchange.Count(ExchangeOutcome.DeadLetter);
+        return true;
+    }
+}

@@ -1,0 +1,79 @@
+using LogCluster.Core;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// The available records of a window, in the order of delivery: the oldest of the highest priority first. It is a heap with lazy deletion,
+/// so any record can leave in constant time. Not thread-safe.
+/// </summary>
+internal sealed class AvailableRecords(int priorityMax)
+{
+    /// <summary>No offset reaches this bit, so a priority above it outweighs every offset.</summary>
+    private const int PriorityShift = 54;
+
+    private readonly PriorityQueue<OpenRecord, long> _heap = new();
+    private readonly int[] _countByPriority = new int[priorityMax + 1];
+
+    public int Count { get; private set; }
+
+    public long BodyBytes { get; private set; }
+
+    /// <summary>Null if there is none.</summary>
+    public OpenRecord? First
+    {
+        get
+        {
+            while (_heap.TryPeek(out var first, out _))
+            {
+                if (first.State == RecordState.Available)
+                    return first;
+                _heap.Dequeue().IsInHeap = false;
+            }
+
+            Invariant.Check(Count == 0 && BodyBytes == 0);
+            return null;
+        }
+    }
+
+    /// <summary>Counts the records that have at least this priority.</summary>
+    public int CountFrom(int priority)
+    {
+        var count = 0;
+        for (; priority < _countByPriority.Length; priority++)
+            count += _countByPriority[priority];
+        return count;
+    }
+
+    public void Add(OpenRecord record)
+    {
+        Tally(record, 1);
+        if (!record.IsInHeap)
+            _heap.Enqueue(record, record.Offset - ((long)record.Facts.Priority << PriorityShift));
+        record.IsInHeap = true;
+    }
+
+    /// <summary>The record must get another state before the next call.</summary>
+    public void Remove(OpenRecord record) => Tally(record, -1);
+
+    /// <summary>Frees the entries of the records that have left.</summary>
+    public void TrimExcess()
+    {
+        if (_heap.Count > Count)
+        {
+            var entries = _heap.UnorderedItems.ToList();
+            _heap.Clear();
+            entries.ForEach(entry => entry.Element.IsInHeap = entry.Element.State == RecordState.Available);
+            _heap.EnqueueRange(entries.Where(entry => entry.Element.IsInHeap));
+        }
+
+        Invariant.Check(_heap.Count == Count);
+        _heap.TrimExcess();
+    }
+
+    private void Tally(OpenRecord record, int change)
+    {
+        Count += change;
+        BodyBytes += change * record.Facts.BodyBytes;
+        _countByPriority[record.Facts.Priority] += change;
+    }
+}

@@ -1,0 +1,36 @@
+using LogCluster.Core;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// Counts the waiting records of a <see cref="Backlog"/> exactly, with the bytes of their bodies. Only a queue with a limit of its length
+/// has one. When a record leaves unread, its size is not known, and the window begins a new tally. Not thread-safe.
+/// </summary>
+/// <param name="isWaiting">Whether the record at an offset is in the backlog, and neither held nor dead.</param>
+internal sealed class BacklogTally(Func<long, bool> isWaiting) : IBacklogSurvey
+{
+    /// <summary>The sum of the waiting records below <see cref="EndOffset"/>.</summary>
+    public (long Count, long Bytes) Sum { get; private set; }
+
+    public long EndOffset { get; private set; }
+
+    public long LargestBodyBytes { get; private set; }
+
+    public void Add(long offset, in MessageFacts facts)
+    {
+        EndOffset = offset + 1;
+        LargestBodyBytes = Math.Max(LargestBodyBytes, facts.BodyBytes);
+        if (isWaiting(offset))
+            Sum = (Sum.Count + 1, Sum.Bytes + facts.BodyBytes);
+    }
+
+    public void SkipTo(long offset) => EndOffset = Math.Max(EndOffset, offset);
+
+    /// <param name="change">-1 for a record that enters the window, and 1 for one that comes back.</param>
+    public void Move(OpenRecord record, int change)
+    {
+        if (record.Offset < EndOffset)
+            Sum = (Sum.Count + change, Sum.Bytes + (change * record.Facts.BodyBytes));
+        Invariant.Check(Sum is { Count: >= 0, Bytes: >= 0 });
+    }
+}

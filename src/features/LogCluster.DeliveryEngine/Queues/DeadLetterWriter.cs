@@ -1,0 +1,318 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Rules;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
+/// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, or its
+/// owner lacks a right, they wait. A single record that it does not take becomes a pointer, and counts as lost.
+/// </summary>
+internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
+{
+    private const string EnableKey = "errors.deadletterqueue.group.enable";
+    private const string PrefixKey = "errors.deadletterqueue.topic.name.prefix";
+    private const int ShipmentBytesMax = 1 << 20;
+    private const sbyte NoLoss = -1;
+
+    private static int LettersPerShipmentMax => Knob.Of(1_000);
+
+    /// <summary>The dead letters of the current shipment.</summary>
+    private List<QueueNotes.DeadLetter> _letters = [];
+
+    /// <summary>Whether they are copies. Only a plan checks the owner's right to read, so a later setting must not change that.</summary>
+    private bool _wantsCopies;
+
+    /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
+    private (long Offset, OutgoingRecord Record)? _refused;
+
+    /// <summary>The settings of the current step, so that a topic never meets the owner of another one.</summary>
+    private QueueSettings _settings = queue.Group.Settings;
+
+    public bool IsClosed => queue.IsClosed;
+
+    public string Topic => _settings.DeadLetterTopic;
+
+    public Sender? Owner => Sender.Of(OwnerOfFormerTopic ?? _settings.Owner, $"dead letters of group {Excerpt.Of(queue.Key.GroupId)}");
+
+    public bool IsEmpty => queue.NextDeadLetters(1) is [];
+
+    public string? WaitReason => queue.WaitReason;
+
+    /// <summary>A shipment that outlasts its setting must get neither the rights of the node nor those of the next topic's owner.</summary>
+    private Caller? OwnerOfFormerTopic =>
+        queue.InFlight is { } stored && stored.TopicId != services.Image.FindTopic(Topic)?.Id ? Caller.TryParse(stored.Owner) : null;
+
+    private bool ReadsDeadLetters => TakesDeadLetters(queue.Source.TopicPartition.Topic);
+
+    /// <summary>Ships whenever records have died, until the share partition closes.</summary>
+    public async Task RunAsync()
+    {
+        var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
+        for (var seen = 0L; await queue.DeadLettersPending.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
+        {
+            seen = queue.DeadLettersPending.Current;
+            await shipper.ShipAllAsync();
+        }
+    }
+
+    public async Task<bool> RunAndReplicateAsync(Action step)
+    {
+        _settings = queue.Group.Settings;
+        await CreateMissingTopicAsync();
+        step();
+        while (!IsClosed)
+        {
+            if (await queue.StoreAsync() == ErrorCode.None)
+                return true;
+        }
+        return false;
+    }
+
+    public Shipment? Resume()
+    {
+        if (queue.InFlight is not { } stored)
+            return null;
+        _letters = stored.DeadLetters;
+        _wantsCopies = stored.Copies < 0 ? _settings.CopiesRecords : stored.Copies > 0;
+        var name = services.Image.FindTopic(stored.TopicId)?.Name;
+        // The stored letters keep their losses, because the first attempt may have arrived.
+        var records = Compose(_letters, FindTarget(name ?? ""), isRepeat: true).Select(letter => letter.Record);
+        return new(stored.TopicId, [new(stored.Partition, [.. records], stored.ProducerId, stored.Sequence)]);
+    }
+
+    public Shipment? Plan(int recordsMax)
+    {
+        var letters = queue.NextDeadLetters(Math.Min(recordsMax, LettersPerShipmentMax));
+        var name = Topic;
+        if (name.Length == 0)
+        {
+            Archive(letters, haveDeadLetters: false);
+            return null;
+        }
+        if (FindDenial() is { } denial)
+        {
+            Wait($"{WaitReasons.DeadLettersDenied}: {denial}");
+            return null;
+        }
+        var target = FindTarget(name);
+        if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
+        {
+            Wait($"{WaitReasons.DeadLetterTopic}{name} {fault}");
+            return null;
+        }
+        if (FindReturning(letters) is [_, ..] returning)
+        {
+            Archive(returning, haveDeadLetters: false);
+            return null;
+        }
+        _wantsCopies = _settings.CopiesRecords;
+        var records = new List<OutgoingRecord>();
+        var affordable = Math.Min(ShipmentBytesMax, queue.Memory.FreeBytes / 16);
+        var room = Math.Min(Math.Min(target!.BatchBytesMax, affordable), services.Producer.Owners.BytesMax(Owner, QuotaKeys.Produce));
+        foreach (var (record, loss) in Compose(letters, target, isRepeat: false))
+        {
+            room -= record.SizeBytesMax;
+            if (room < 0 && records.Count > 0)
+                break;
+            letters[records.Count].BodyLoss = (sbyte?)loss ?? NoLoss;
+            records.Add(record);
+        }
+        _letters = letters[..records.Count];
+        queue.ShipmentBytes = 2 * records.Sum(record => record.SizeBytesMax);
+        return new(target.Topic.Id, [new(queue.Key.Partition.Partition % target.Topic.Partitions.Count, records)]);
+    }
+
+    public void Store(Shipment? shipment) =>
+        queue.SetInFlight(
+            shipment?.Batches.Single() is { } batch
+                ? new()
+                {
+                    TopicId = shipment.TopicId,
+                    Partition = batch.Partition,
+                    ProducerId = batch.ProducerId,
+                    Sequence = batch.Sequence,
+                    DeadLetters = _letters,
+                    Copies = (sbyte)(_wantsCopies ? 1 : 0),
+                    Owner = $"{Owner?.Caller}",
+                }
+                : null
+        );
+
+    public void OnError(OutgoingBatch batch, ErrorCode error)
+    {
+        if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
+            Wait($"{WaitReasons.DeadLetterTopic}{Topic} refuses records with {error}");
+    }
+
+    /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
+    public void Complete(IReadOnlyList<OutgoingBatch> refused)
+    {
+        _refused = refused is [{ Records: [var alone] }] ? (_letters[0].Offset, alone) : null;
+        var arrived = refused.Count == 0 ? _letters : [];
+        foreach (var (loss, count) in arrived.Where(letter => letter.BodyLoss != NoLoss).CountBy(letter => (LossReason)letter.BodyLoss))
+            queue.Group.OnLost(loss, count);
+        _letters = [];
+        Archive(arrived, haveDeadLetters: true);
+    }
+
+    private void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters)
+    {
+        if (letters.Count > 0)
+            queue.WaitReason = null;
+        queue.Archive(letters, haveDeadLetters);
+    }
+
+    private void Wait(string reason)
+    {
+        if (queue.WaitReason != Excerpt.Of(reason))
+            queue.Group.OnStuck(queue.Source.TopicPartition, reason);
+        queue.WaitReason = Excerpt.Of(reason);
+    }
+
+    private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
+
+    /// <summary>A copy shows the record to the readers of another topic, so the owner must be allowed to read it.</summary>
+    private string? FindDenial() =>
+        services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Write, Topic))
+        ?? (
+            _settings.CopiesRecords
+                ? services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Read, queue.Source.TopicPartition.Topic))
+                : null
+        );
+
+    /// <summary>The letters that stay where they are; see <see cref="DeadLetterTrail"/>.</summary>
+    private List<QueueNotes.DeadLetter> FindReturning(List<QueueNotes.DeadLetter> letters) =>
+        ReadsDeadLetters
+            ?
+            [
+                .. letters
+                    .Zip(Read(letters, tooLarge: []))
+                    .Where(pair => DeadLetterTrail.EndsBefore(pair.Second, Topic))
+                    .Select(pair => pair.First),
+            ]
+            : [];
+
+    private IEnumerable<OutgoingRecord?> Read(List<QueueNotes.DeadLetter> letters, HashSet<long> tooLarge) =>
+        queue.Log.Copy(letters.ConvertAll(letter => letter.Offset), ShipmentBytesMax, tooLarge);
+
+    private bool TakesDeadLetters(string topic) =>
+        new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
+
+    /// <summary>
+    /// Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.
+    /// </summary>
+    private string? FaultOfName(string name)
+    {
+        var isFree =
+            _settings.Owner is not null
+            && services.Producer.Owners.HasAuthorizer
+            && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
+        var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
+        if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
+            return $"{WaitReasons.WrongPrefix} {prefix} ({PrefixKey})";
+        return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
+    }
+
+    /// <summary>As in Kafka, a topic has to agree to dead letters.</summary>
+    private string? FaultOf(DeliveryTarget? target)
+    {
+        if (target is null)
+            return $"{WaitReasons.Missing}; create it with {EnableKey}=true";
+        return TakesDeadLetters(target.Topic.Name) ? null : WaitReasons.NotEnabled;
+    }
+
+    private async Task CreateMissingTopicAsync()
+    {
+        var name = Topic;
+        if (name.Length == 0 || services.Image.FindTopic(name) is not null || FaultOfName(name) is not null)
+            return;
+        if (services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable && services.Topics is { } topics)
+            await topics.TryCreateAsync(
+                new()
+                {
+                    Name = name,
+                    NumPartitions = -1,
+                    ReplicationFactor = -1,
+                    Configs = [new() { Name = EnableKey, Value = "true" }],
+                },
+                Owner
+            );
+    }
+
+    /// <summary>One record for each letter. It only points to its origin if that is gone, refused, or not to be copied.</summary>
+    /// <param name="isRepeat">Stored letters stay copies or pointers. If the topic refuses them now, a new plan decides.</param>
+    private IEnumerable<(OutgoingRecord Record, LossReason? Loss)> Compose(
+        List<QueueNotes.DeadLetter> letters,
+        DeliveryTarget? target,
+        bool isRepeat
+    )
+    {
+        var tooLarge = new HashSet<long>();
+        var hasTrails = ReadsDeadLetters;
+        var originals = _wantsCopies || hasTrails ? Read(letters, tooLarge) : new OutgoingRecord?[letters.Count];
+        foreach (var (letter, original) in letters.Zip(originals))
+        {
+            var copy = _wantsCopies ? original : null;
+            var trail = DeadLetterTrail.After(hasTrails ? original : null);
+            var (record, refusal) = Compose(letter, trail, letter.BodyLoss == NoLoss ? copy : null, target);
+            var isRefused =
+                refusal is not null || (_refused is { } last && last.Offset == letter.Offset && last.Record.IsFittedLike(record));
+            if (_wantsCopies && tooLarge.Contains(letter.Offset))
+                yield return (record, LossReason.CopyRefused);
+            else if (_wantsCopies && copy is null)
+                yield return (record, letter.Offset < queue.Source.Log.LogStartOffset ? LossReason.Retention : LossReason.Compaction);
+            else if (_wantsCopies && isRefused && !isRepeat)
+                yield return (Compose(letter, trail, copy: null, target).Record, LossReason.CopyRefused);
+            else
+                yield return (record, null);
+        }
+    }
+
+    private (OutgoingRecord Record, string? Refusal) Compose(
+        QueueNotes.DeadLetter letter,
+        List<RecordHeader> trail,
+        OutgoingRecord? copy,
+        DeliveryTarget? target
+    )
+    {
+        var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
+        var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. trail, .. HeadersOf(letter)]);
+        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping) ?? (record, null);
+    }
+
+    private int EpochOf(QueueNotes.DeadLetter letter) => queue.Source.Log.LeaderEpochs.EpochAt(letter.Offset).Value;
+
+    private RecordHeader[] HeadersOf(QueueNotes.DeadLetter letter)
+    {
+        var message = (DeathReason)letter.Reason switch
+        {
+            DeathReason.Rejected => "Offset rejected by client.",
+            DeathReason.DeliveryLimit => "Offset delivery count exceeded the threshold.",
+            _ => "Offset expired.",
+        };
+        var origin = queue.Source.TopicPartition;
+        return
+        [
+            Of("topic", origin.Topic),
+            Of("partition", $"{origin.Partition}"),
+            Of("offset", $"{letter.Offset}"),
+            Of("group", queue.Key.GroupId),
+            Of("delivery.count", $"{letter.DeliveryCount}"),
+            Of("message", message),
+            // Our own. A redrive must not take a record from a later topic of the same name, nor one that follows a truncation.
+            Of("topic.id", $"{queue.Source.TopicId}"),
+            Of("leader.epoch", $"{EpochOf(letter)}"),
+        ];
+
+        static RecordHeader Of(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);
+    }
+}

@@ -1,0 +1,127 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// The one way out of a <see cref="DeliveryWindow"/> for the records that it gives up, whatever the reason and the last holder. They wait
+/// here in the order of their deaths. Either the <see cref="DeadLetterWriter"/> ships them to the dead-letter topic of the group, or a
+/// router takes them to other queues. Both end them with <see cref="DeliveryWindow.CompleteArchiving"/>. Not thread-safe.
+/// </summary>
+public sealed class DeadRecords
+{
+    /// <summary>By their numbers in the <see cref="DeclaredNotes"/>.</summary>
+    private static readonly DeathReason[] StoredReasons =
+    [
+        DeathReason.Rejected,
+        DeathReason.Expired,
+        DeathReason.Overflow,
+        DeathReason.DeliveryLimit,
+        DeathReason.Due,
+    ];
+
+    /// <summary>It may have records that are done, but never first.</summary>
+    private readonly Queue<OpenRecord> _waiting = new();
+
+    /// <summary>The records that no router has taken.</summary>
+    public IEnumerable<OpenRecord> Waiting => _waiting.Where(record => record.State == RecordState.Archiving);
+
+    public int WaitingCount { get; private set; }
+
+    public int RoutedCount { get; private set; }
+
+    /// <summary>The records that have died since the start offset was last set, and are done.</summary>
+    public long TotalCount { get; internal set; }
+
+    /// <summary>The records that this leader has given up without a dead letter.</summary>
+    public long DroppedCount { get; internal set; }
+
+    /// <summary>Why dead letters wait, as the end of a sentence; null if they do not.</summary>
+    public string? WaitReason { get; set; }
+
+    /// <summary>The dead letters that may be on their way to the dead-letter topic, sent by this leader or a former one.</summary>
+    public QueueNotes.StoredShipment? InFlight { get; set; }
+
+    /// <summary>The outboxes of the former leader, until a router takes them over.</summary>
+    public DeclaredNotes Inherited { get; private set; } = new();
+
+    /// <summary>Set it when the list of rejected records or the state of the router has changed.</summary>
+    public bool HasChanges { get; set; }
+
+    /// <summary>Adds the state of the router to the notes of a write, under the same lock as all other calls.</summary>
+    private Action<DeclaredNotes>? DescribeRouter { get; set; }
+
+    public static sbyte StoredNumberOf(DeathReason reason) => (sbyte)Array.IndexOf(StoredReasons, reason);
+
+    public static DeathReason ReasonOf(sbyte storedNumber) => StoredReasons[storedNumber];
+
+    /// <summary>From now on the router describes its outboxes, and the records that it has taken.</summary>
+    public void AttachRouter(Action<DeclaredNotes> describe) => (DescribeRouter, Inherited) = (describe, new());
+
+    /// <summary>Hands the first record to the router; null if none waits, or if they may be on their way to a topic.</summary>
+    public OpenRecord? Take()
+    {
+        if (InFlight is not null || !_waiting.TryDequeue(out var record))
+            return null;
+        Invariant.Check(record is { State: RecordState.Archiving, IsRouted: false });
+        record.IsRouted = true;
+        (WaitingCount, RoutedCount) = (WaitingCount - 1, RoutedCount + 1);
+        SkipDone();
+        return record;
+    }
+
+    /// <summary>Keeps the outboxes of the former leader. Returns its dead records, and whether an outbox has each.</summary>
+    internal IEnumerable<(long Offset, DeathReason Reason, bool IsRouted)> Restore(DeclaredNotes stored)
+    {
+        var routed = stored.Outboxes.SelectMany(outbox => outbox.Offsets).ToHashSet();
+        Inherited = new()
+        {
+            Letters = stored.Letters.FindAll(letter => routed.Contains(letter.Offset)),
+            Outboxes = stored.Outboxes,
+            Tails = stored.Tails,
+        };
+        var ofTails =
+            from run in stored.Tails.SelectMany(tail => tail.Runs)
+            from index in Enumerable.Range(0, run.Count)
+            select (run.First + index, ReasonOf(run.Reason), true);
+        return ofTails.Concat(stored.Letters.Select(letter => (letter.Offset, ReasonOf(letter.Reason), routed.Contains(letter.Offset))));
+    }
+
+    internal void Add(OpenRecord record)
+    {
+        if (record.IsRouted)
+        {
+            RoutedCount++;
+            return;
+        }
+
+        WaitingCount++;
+        _waiting.Enqueue(record);
+    }
+
+    /// <summary>The record has just left the state Archiving.</summary>
+    internal void Remove(OpenRecord record)
+    {
+        (WaitingCount, RoutedCount) = record.IsRouted ? (WaitingCount, RoutedCount - 1) : (WaitingCount - 1, RoutedCount);
+        SkipDone();
+    }
+
+    /// <param name="mustList">Chooses the waiting records whose deaths the next leader must learn from the notes.</param>
+    internal void Describe(DeclaredNotes notes, Func<OpenRecord, bool> mustList)
+    {
+        HasChanges = false;
+        (notes.Letters, notes.Outboxes, notes.Tails) = ([.. Inherited.Letters], [.. Inherited.Outboxes], [.. Inherited.Tails]);
+        DescribeRouter?.Invoke(notes);
+        foreach (var record in Waiting.Where(mustList))
+            notes.Letters.Add(new() { Offset = record.Offset, Reason = StoredNumberOf(record.Reason) });
+    }
+
+    internal void TrimExcess() => _waiting.TrimExcess();
+
+    private void SkipDone()
+    {
+        while (_waiting.TryPeek(out var first) && first.State != RecordState.Archiving)
+            _waiting.Dequeue();
+        Invariant.Check(WaitingCount <= _waiting.Count && (WaitingCount == 0) == (_waiting.Count == 0));
+    }
+}

@@ -1,0 +1,151 @@
+using LogCluster.Core;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// Lets the next leader know which records may have been delivered, although no delivery to a consumer is stored. Each priority has a
+/// stored mark, and no record at or above it is delivered. The next leader flags all records below it as redelivered.
+/// <code>
+/// the queue          so the mark
+/// delivers           is stored a lead ahead, again when half of that is used. The lead follows the rate, so no delivery waits
+/// rests              comes back to the last delivery; while the queue has consumers and no hold, the smallest lead stays
+/// stops              comes back to the last delivery, and stays there
+/// moves              can no longer be written, so the former leader sends its exact place to the next one
+/// </code>
+/// Not thread-safe.
+/// <para>Invariant: the limit of a priority is at most its mark in the last completed write, and in any later write.</para>
+/// </summary>
+public sealed class DeliveryMarks
+{
+    /// <summary>After a crash of a slow queue, at most so many records of a priority are flagged without cause.</summary>
+    public const int LeadMin = 8;
+
+    /// <summary>The same for any queue. Half of it lasts for a write at some 200,000 deliveries a second.</summary>
+    public const int LeadMax = 2_048;
+
+    /// <summary>The lead grows if half of it lasts less long, and shrinks if that lasts ten times as long.</summary>
+    private const int RenewalMs = 50;
+
+    private readonly Mark[] _marks;
+    private bool _isFinal;
+
+    /// <param name="inherited">For each priority, the offset below which a former leader may have delivered.</param>
+    public DeliveryMarks(IEnumerable<long> inherited) => _marks = [.. inherited.Select(offset => new Mark(offset))];
+
+    /// <summary>A mark must be stored. Deliveries wait for that, or soon will.</summary>
+    public bool HasChanges { get; private set; }
+
+    /// <summary>Whether a former leader may have delivered the record.</summary>
+    public bool IsInherited(OpenRecord record) => record.Offset < _marks[record.Facts.Priority].Inherited;
+
+    /// <summary>Takes the exact marks of the former leader, which say more than the stored ones.</summary>
+    public void Narrow(IReadOnlyList<long> exact)
+    {
+        for (var priority = 0; priority < _marks.Length && exact.Count == _marks.Length; priority++)
+            _marks[priority].Inherited = Math.Min(_marks[priority].Inherited, exact[priority]);
+    }
+
+    /// <summary>The marks for the next write.</summary>
+    public List<long> BeginWrite()
+    {
+        HasChanges = false;
+        foreach (var mark in _marks)
+            mark.Written = mark.Wanted;
+        return [.. _marks.Select(mark => mark.Written)];
+    }
+
+    /// <summary>The last write has completed. True if a delivery has waited for it.</summary>
+    public bool EndWrite()
+    {
+        var wasAwaited = false;
+        foreach (var mark in _marks)
+        {
+            mark.Limit = Math.Min(mark.Written, mark.Wanted);
+            wasAwaited |= mark.IsAwaited;
+            mark.IsAwaited = false;
+        }
+
+        return wasAwaited;
+    }
+
+    /// <summary>Moves the mark ahead if that is due. False if the record must wait for a write.</summary>
+    internal bool TryReserve(OpenRecord record, long monotonicMs)
+    {
+        var mark = _marks[record.Facts.Priority];
+        if (!_isFinal && mark.Wanted - record.Offset <= mark.Lead / 2 && record.Offset >= Math.Max(mark.Inherited, mark.Seen))
+        {
+            var lastedMs = monotonicMs - mark.RenewedMs;
+            var lead = lastedMs < RenewalMs ? 4L * mark.Lead : Math.Min(mark.Lead, mark.Lead * 10L * RenewalMs / lastedMs);
+            mark.Lead = (int)Math.Clamp(lead, LeadMin, LeadMax);
+            mark.RenewedMs = monotonicMs;
+            Raise(mark, record.Offset + 1 + mark.Lead);
+        }
+
+        Invariant.Check(mark.Limit <= Math.Min(mark.Written, mark.Wanted));
+        mark.IsAwaited |= record.Offset >= mark.Limit;
+        return record.Offset < mark.Limit;
+    }
+
+    /// <summary>A client has got the record, or gets it after the next write.</summary>
+    internal void OnSeen(OpenRecord record)
+    {
+        var mark = _marks[record.Facts.Priority];
+        mark.Seen = Math.Max(mark.Seen, record.Offset + 1);
+        Raise(mark, mark.Seen);
+    }
+
+    /// <summary>For each priority, the offset after the last record that a client has got or may be getting.</summary>
+    internal List<long> Exact(IEnumerable<OpenRecord> open)
+    {
+        List<long> exact = [.. _marks.Select(mark => Math.Max(mark.Inherited, mark.Seen))];
+        foreach (var held in open.Where(record => record.State == RecordState.Acquired))
+            exact[held.Facts.Priority] = Math.Max(exact[held.Facts.Priority], held.Offset + 1);
+        return exact;
+    }
+
+    /// <summary>Brings the marks back to a lead ahead of the last deliveries.</summary>
+    /// <param name="isFinal">They then never move ahead again, so the queue delivers nothing new.</param>
+    internal void Retreat(IEnumerable<OpenRecord> open, int lead, bool isFinal)
+    {
+        _isFinal |= isFinal;
+        if (Array.TrueForAll(_marks, mark => mark.Wanted <= Math.Max(mark.Inherited, mark.Seen) + lead))
+            return;
+        foreach (var (mark, exact) in _marks.Zip(Exact(open)))
+        {
+            if (mark.Wanted <= exact + lead)
+                continue;
+            (mark.Wanted, mark.Lead, HasChanges) = (exact + lead, LeadMin, true);
+            mark.Limit = Math.Min(mark.Limit, mark.Wanted);
+            Invariant.Check(mark.Wanted >= mark.Seen);
+        }
+    }
+
+    private void Raise(Mark mark, long offset)
+    {
+        HasChanges |= offset > mark.Wanted;
+        mark.Wanted = Math.Max(mark.Wanted, offset);
+    }
+
+    private sealed class Mark(long inherited)
+    {
+        public long Inherited { get; set; } = inherited;
+
+        /// <summary>The offset after the last record that has come back from a client of this leader.</summary>
+        public long Seen { get; set; }
+
+        /// <summary>The value for the next write.</summary>
+        public long Wanted { get; set; } = inherited;
+
+        /// <summary>The value in the last write that has begun.</summary>
+        public long Written { get; set; } = inherited;
+
+        /// <summary>Records below it may be delivered.</summary>
+        public long Limit { get; set; } = inherited;
+
+        public int Lead { get; set; } = LeadMin;
+
+        public long RenewedMs { get; set; } = int.MinValue;
+
+        public bool IsAwaited { get; set; }
+    }
+}

@@ -1,0 +1,570 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// The pure core of one partition of a queue. It knows the state of each record, and alone decides which is next, who holds it, and when
+/// it is given up: by expiry, the delivery limit, or the length of the queue. Commands and the time go in, and changes to store come out.
+/// <para>
+/// A record is done, in the <see cref="Backlog"/>, or open. Only an open one has an object, so one that waits holds up no other. Its driver
+/// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread.
+/// There are two kinds of <see cref="Holder"/>: the <see cref="Members"/> of a share group, and the <see cref="Consumers"/>.
+/// </para>
+/// <code>
+/// from        to          when
+/// Blocked     Available   it is admitted, and no earlier record of its key is open
+/// Blocked     BackingOff  a former leader has delivered it, so its back-off may still run
+/// Available   Acquired    a member fetches it, or it is pushed to a consumer
+/// Available   Archiving   it is the next one, and has expired, has no attempt left, or makes the queue too long
+/// Available   Done        retention has deleted it, or a purge
+/// Acquired    Acquired    a member renews its lock, or fetches it again from a new leader
+/// Acquired    Available   it has not reached the client, or the broker has spoiled the attempt. Blocked, if it could not be offered
+/// Acquired    BackingOff  its holder gives it back, or the lock ends; without a back-off it is Available at once
+/// Acquired    Archiving   its holder rejects it, or its last attempt ends
+/// Acquired    Done        its holder accepts it, or the log has lost it
+/// BackingOff  Available   the back-off ends
+/// Archiving   Done        its dead letter has arrived; at once if dead records go nowhere
+/// any other   Acquired, Archiving or Done: a former leader, or one of its holders, says so
+/// </code>
+/// Not thread-safe.
+/// </summary>
+public sealed class DeliveryWindow
+{
+    /// <summary>Keeps the state of a share group below a megabyte, which Kafka's coordinators can write too.</summary>
+    internal const int OpenRecordsLimit = 20_000;
+
+    /// <summary>A window may always hold so many records, so that every queue goes on when memory is short.</summary>
+    internal const int OpenRecordsMin = 16;
+
+    /// <summary>The memory of an open record, with its places in the collections below.</summary>
+    internal const int OpenRecordBytes = 250;
+
+    /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
+    private const int ArrivalMs = 1_000;
+
+    private readonly QueueRules _rules;
+    private readonly IQueueObserver _observer;
+    private readonly Backlog _backlog;
+
+    /// <summary>The admitted records, in the order of their admission.</summary>
+    private readonly LinkedList<OpenRecord> _open = [];
+    private readonly Dictionary<long, LinkedListNode<OpenRecord>> _byOffset = [];
+
+    /// <summary>The open records that are still in the backlog.</summary>
+    private readonly Dictionary<long, OpenRecord> _early = [];
+    private readonly KeyChains _keys = new();
+    private readonly AvailableRecords _available;
+    private readonly PriorityQueue<OpenRecord, long> _backingOff = new();
+    private BacklogTally? _tally;
+    private long _wallClockMs;
+    private (long Start, long End) _log;
+    private int _unreportedAcceptedCount;
+    private long _largestBodyBytes;
+
+    /// <summary>Continues the state that a former leader has stored.</summary>
+    /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
+    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueRules rules, IQueueObserver observer)
+    {
+        (_rules, _observer, Settings) = (rules, observer, settings);
+        var declared =
+            settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
+                ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
+                : new();
+        // Without a log all records are admitted at once, so the heap alone orders them.
+        _backlog =
+            settings.Scan.PriorityMax > 0 && logEndOffset is { } end
+                ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, end))
+                : new OffsetBacklog(stored, rules);
+        _available = new(settings.Scan.PriorityMax);
+        Members = new(this, stored, rules);
+        Consumers = new(this, rules);
+        Dead.TotalCount = stored.Notes?.Dead ?? 0;
+        foreach (var (offset, reason, isRouted) in Dead.Restore(declared))
+        {
+            if (offset < logEndOffset && Open(offset) is { State: RecordState.Blocked } record)
+            {
+                record.IsRouted = isRouted;
+                BeginArchiving(record, reason);
+            }
+        }
+    }
+
+    /// <summary>Limits the open records, apart from those that consumers hold and those that a router has taken.</summary>
+    internal static int OpenRecordsMax => Knob.Of(OpenRecordsLimit, min: OpenRecordsMin);
+
+    public QueueSettings Settings { get; set; }
+
+    /// <summary>No time to live counts, because the records were restored from a backup.</summary>
+    public bool SuspendsExpiry { get; init; }
+
+    public MemberLocks Members { get; }
+
+    public ConsumerHolds Consumers { get; }
+
+    public DeadRecords Dead { get; } = new();
+
+    /// <summary>Null unless consumers get records from a log.</summary>
+    public DeliveryMarks? Marks { get; init; }
+
+    /// <summary>All records below this offset are done.</summary>
+    public long StartOffset => _rules.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
+
+    /// <summary>The record to admit next. It may lie beyond the end of the log.</summary>
+    public long NextOffset => _backlog.NextOffset;
+
+    /// <inheritdoc cref="Backlog.KnownEndOffset"/>
+    public long KnownEndOffset => _backlog.KnownEndOffset;
+
+    /// <summary>The open record that was admitted first.</summary>
+    public OpenRecord? Oldest => _open.First?.Value;
+
+    /// <summary>The number of records above the start offset that are done.</summary>
+    public long DoneCount => _backlog.CountDone(StartOffset, _open.Count);
+
+    public int OpenCount => _open.Count + _early.Count;
+
+    /// <summary>The sum of <see cref="OpenRecord.ResidentBytes"/> over the admitted records.</summary>
+    public long ContentBytes { get; private set; }
+
+    /// <summary>The available records that no record of the backlog overtakes.</summary>
+    public int AvailableCount => _available.CountFrom(_backlog.NextPriority);
+
+    /// <summary>The records that wait for a holder, with those of the backlog. Transaction markers in the backlog count too.</summary>
+    public long ReadyCount => _available.Count + Math.Max(0, _backlog.CountBelow(_log.End) - (_early.Count - EarlyWaitingCount));
+
+    public int AcquiredCount => Members.HeldCount + Consumers.HeldCount;
+
+    /// <summary>The number of records that are blocked behind their keys, backing off or archiving.</summary>
+    public int WaitingCount => OpenCount - EarlyWaitingCount - _available.Count - AcquiredCount;
+
+    /// <summary>The number of open records at which it admits no more.</summary>
+    public int Capacity { get; set; } = OpenRecordsMax;
+
+    /// <summary>The records that only memory limits: a worker may hold any number, and a stuck target must not stop the queue.</summary>
+    public int UnlimitedCount => Consumers.HeldCount + Dead.RoutedCount;
+
+    /// <summary>An estimate of its memory, without the content of the records.</summary>
+    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes;
+
+    /// <summary>It admits beyond its capacity if all its available records wait for the backlog.</summary>
+    public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
+
+    /// <summary>There is room for enough records to be worth a read of the log.</summary>
+    public bool HasRoom => _open.Count <= Capacity - Math.Max((Capacity - UnlimitedCount) / 16, OpenRecordsMin / 2) || IsOvertaken;
+
+    /// <inheritdoc cref="Backlog.HasInherited"/>
+    public bool HasInherited => _backlog.HasInherited;
+
+    public bool HasEarlyRecords => _early.Count > 0;
+
+    public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Marks?.HasChanges == true;
+
+    /// <summary>When the next lock or back-off ends.</summary>
+    public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
+
+    /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
+    public long NextExpiryMs => Head is { } record ? ExpiryOf(record) : long.MaxValue;
+
+    /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
+    public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
+
+    internal long MonotonicMs { get; private set; }
+
+    /// <summary>
+    /// The room that the records counted so far leave. The sizes of the reserved ones are not known, so each counts as the largest so far.
+    /// </summary>
+    private (long Count, long Bytes) KnownRoom
+    {
+        get
+        {
+            if (Settings.Length is not { } limit)
+                return (long.MaxValue, long.MaxValue);
+            var reservedBytes = Consumers.ReservedCount * Math.Max(_largestBodyBytes, Tally.LargestBodyBytes);
+            return (
+                limit.CountMax - Math.Max(0, _available.Count + Tally.Sum.Count - Consumers.ReservedCount),
+                limit.BytesMax - Math.Max(0, _available.BodyBytes + Tally.Sum.Bytes - reservedBytes)
+            );
+        }
+    }
+
+    private BacklogTally Tally
+    {
+        get
+        {
+            _tally ??= new(offset => _backlog.Contains(offset) && _early.GetValueOrDefault(offset)?.State is null or RecordState.Blocked);
+            _tally.SkipTo(_backlog.FirstOffset);
+            return _tally;
+        }
+    }
+
+    private int EarlyWaitingCount => _early.Count == 0 ? 0 : _early.Values.Count(record => record.State == RecordState.Blocked);
+
+    private bool IsOvertaken => _available.Count > 0 && Head is null;
+
+    private OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
+
+    /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
+    /// <param name="log">The offsets that holders may get.</param>
+    public void Advance(long monotonicMs, long wallClockMs, (long Start, long End) log)
+    {
+        (MonotonicMs, _wallClockMs, _log) = (monotonicMs, wallClockMs, log);
+        _tally = Settings.Length is null ? null : _tally;
+        OnSkipped(_backlog.DropBelow(log.Start), (0, log.Start), LossReason.Retention);
+        Members.EndDueLocks();
+        while (_backingOff.TryPeek(out var record, out var dueMs) && dueMs <= monotonicMs)
+            Offer(record, afterMs: 0);
+        _ = NextAvailable();
+        Invariant.Check(_byOffset.Count == _open.Count);
+        Invariant.Check(OpenCount >= _available.Count + AcquiredCount + _backingOff.Count + Dead.WaitingCount + Dead.RoutedCount);
+    }
+
+    /// <summary>Null unless the record is open.</summary>
+    public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
+
+    /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
+    public OpenRecord? NextAvailable()
+    {
+        while (Head is { } record && !Consumers.MayStillClaim(record))
+        {
+            if (record.Offset < _log.Start)
+                Lose(record, LossReason.Retention);
+            else if (Settings.ForwardsAll)
+                BeginArchiving(record, DeathReason.Due);
+            else if (!HasAttemptsLeft(record))
+                BeginArchiving(record, DeathReason.DeliveryLimit);
+            else if (IsExpired(record))
+                BeginArchiving(record, DeathReason.Expired);
+            else
+                return record;
+        }
+        return null;
+    }
+
+    /// <summary>The survey that lacks records below this offset; null if none does.</summary>
+    /// <param name="counts">The caller needs the length of the queue too, and not only its order.</param>
+    public IBacklogSurvey? NextSurvey(long endOffset, bool counts) =>
+        _backlog is IBacklogSurvey order && order.EndOffset < endOffset ? order
+        : counts && Settings.Length is not null && Tally.EndOffset < endOffset ? Tally
+        : null;
+
+    /// <summary>Adds the record at <see cref="NextOffset"/>.</summary>
+    public void Admit(OpenRecord read)
+    {
+        Invariant.Check(read.Offset == NextOffset);
+        var (storedState, storedCount) = _backlog.TakeNext();
+        var memberId = Members.TakeInherited(read.Offset);
+        var record = _early.Count > 0 && _early.Remove(read.Offset, out var early) ? early : read;
+        record.Describe(read);
+        record.DeliveryCount = Math.Max(record.DeliveryCount, storedCount);
+        _byOffset.Add(record.Offset, _open.AddLast(record));
+        _largestBodyBytes = Math.Max(_largestBodyBytes, record.Facts.BodyBytes);
+        ContentBytes += record.ResidentBytes;
+        if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
+            _keys.Append(record);
+        if (record.State != RecordState.Blocked)
+            return;
+        _tally?.Move(record, -1);
+        if (storedState == DeliveryState.Archiving)
+            BeginArchiving(record, GuessReason(record));
+        else if (memberId is not null && record is { Facts.KeyHash: not null, PreviousOfKey: null })
+            Members.Inherit(record, memberId);
+        else if (record.Offset < (_backlog as OffsetBacklog)?.RewoundFromOffset)
+            Offer(record, afterMs: 0);
+        else
+            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+    }
+
+    /// <summary>
+    /// Archives the records that are next to admit, for as long as they lie between these offsets. None can be delivered.
+    /// </summary>
+    /// <param name="loss">Null for transaction markers and aborted records.</param>
+    public void Skip(long firstOffset, long endOffset, LossReason? loss) =>
+        OnSkipped(_backlog.SkipNext(firstOffset, endOffset), (firstOffset, endOffset), loss);
+
+    /// <summary>Gives up the first records of a queue that is too long. False if there was none.</summary>
+    public bool DropSurplus()
+    {
+        var hasDropped = false;
+        while (Settings.Length is { DropsHead: true } && NextAvailable() is { } record && _rules.IsTooLong(KnownRoom))
+        {
+            // A record that has arrived since the last delivery belongs to the consumer that waits.
+            if (Consumers.IsWaiting)
+                break;
+            BeginArchiving(record, DeathReason.Overflow);
+            hasDropped = true;
+        }
+        return hasDropped;
+    }
+
+    /// <summary>Archives all records that wait for a holder.</summary>
+    public void Purge()
+    {
+        while (_available.First is { } record)
+            Finish(record, DeliveryState.Archived);
+        OnSkipped(_backlog.DropBelow(_log.End), (0, _log.End), loss: null);
+        _tally = null;
+    }
+
+    /// <summary>Ends a dead record, even one that the window has not reached since it was loaded.</summary>
+    public void CompleteArchiving(long offset, DeathReason reason, bool hasDeadLetter)
+    {
+        var record = Open(offset);
+        if (record is { Holder: not null })
+            TakeFromHolder(record);
+        if (record is not null)
+            Finish(record, reason == DeathReason.Due ? DeliveryState.Acknowledged : DeliveryState.Archived);
+        Dead.DroppedCount += hasDeadLetter ? 0 : 1;
+        if (reason == DeathReason.Due)
+        {
+            _observer.OnAccepted(1);
+            return;
+        }
+        Dead.TotalCount++;
+        _observer.OnDead(reason, hasDeadLetter);
+    }
+
+    /// <summary>
+    /// Frees the memory of the last records, as far as they only wait for a holder or for their key. They go back to the backlog, and come
+    /// again as they were. The first available record stays, because it expires next.
+    /// </summary>
+    /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
+    public void Shrink(int keptCount)
+    {
+        var dropped = new List<OpenRecord>();
+        while (
+            _backlog is OffsetBacklog
+            && (_available.First is not null || _open.Count > keptCount)
+            && _open.Last!.Value is { State: RecordState.Available or RecordState.Blocked } last
+            && last != _available.First
+        )
+        {
+            // Only the object ends here.
+            Remove(last);
+            _tally?.Move(last, 1);
+            dropped.Add(last);
+        }
+        dropped.Reverse();
+        if (dropped.Count > 0)
+            ((OffsetBacklog)_backlog).Rewind(dropped);
+        TrimExcess();
+    }
+
+    /// <summary>Frees the spare room of its collections.</summary>
+    public void TrimExcess()
+    {
+        _byOffset.TrimExcess();
+        _early.TrimExcess();
+        _keys.TrimExcess();
+        _available.TrimExcess();
+        _backingOff.TrimExcess();
+        _backlog.TrimExcess();
+        Dead.TrimExcess();
+    }
+
+    /// <summary>
+    /// Returns the changed ranges, and puts the rest of the state into the notes. The driver must store both in one write.
+    /// </summary>
+    public IReadOnlyList<StateRange> TakeChanges(QueueNotes notes)
+    {
+        (notes.Acquired, notes.Waiting, notes.Dead, notes.InFlight) = (AcquiredCount, WaitingCount, Dead.TotalCount, Dead.InFlight);
+        (notes.ListsLocks, notes.Locks) = Members.List() is { } locks ? (true, locks) : (false, []);
+        notes.DeliveryMarks = Marks?.BeginWrite() ?? [];
+        var declared = new DeclaredNotes();
+        _backlog.Describe(declared, _open);
+        // The next leader finds other deaths again by itself, or has them in the ranges.
+        Dead.Describe(declared, record => Settings.HasRouter ? record.Reason == DeathReason.Rejected : _backlog is PriorityBacklog);
+        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [] } ? [] : VersionPrefix.Encode(declared);
+        return _backlog.TakeChanges(StartOffset);
+    }
+
+    internal IEnumerable<OpenRecord> Admitted => _open;
+
+    /// <summary>The record is open and admitted, or done.</summary>
+    internal bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
+
+    /// <summary>Finds an open record, or opens one of the backlog early. Null if it is done.</summary>
+    internal OpenRecord? Open(long offset)
+    {
+        var record = Find(offset);
+        if (record is null && _backlog.Contains(offset))
+            _early[offset] = record = new(offset, SourceBatch.None, MessageFacts.Unknown)
+            {
+                DeliveryCount = _backlog.DeliveryCountOf(offset),
+            };
+        return record;
+    }
+
+    /// <summary>A member may get a record again that it holds under the lock of a former leader.</summary>
+    internal bool MayRepeat(OpenRecord record) => record.Offset >= _log.Start && !IsExpired(record);
+
+    /// <summary>The record has just got a member's lock as its holder.</summary>
+    internal void OnLocked(OpenRecord record)
+    {
+        Move(record, RecordState.Acquired);
+        Marks?.OnSeen(record);
+        if (_rules.StoresDeliveries)
+            _backlog.Record(
+                new(record.Offset, record.Offset, DeliveryState.Available, (short)_rules.StoredCountWhileHeld(record.DeliveryCount))
+            );
+    }
+
+    /// <summary>The caller must give the record another state.</summary>
+    internal void TakeFromHolder(OpenRecord record)
+    {
+        if (record.Holder is Acquisition)
+            Members.Unlock(record);
+        else
+            Consumers.Release(record);
+    }
+
+    /// <summary>The caller ends its command with <see cref="ReportAccepted"/>.</summary>
+    internal void Accept(OpenRecord record)
+    {
+        Finish(record, DeliveryState.Acknowledged);
+        _unreportedAcceptedCount++;
+    }
+
+    internal void ReportAccepted()
+    {
+        if (_unreportedAcceptedCount > 0)
+            _observer.OnAccepted(_unreportedAcceptedCount);
+        _unreportedAcceptedCount = 0;
+    }
+
+    /// <summary>An attempt has failed, and the delivery count has it.</summary>
+    internal void Retry(OpenRecord record)
+    {
+        _backlog.Record(RangeOf(record, DeliveryState.Available));
+        if (HasAttemptsLeft(record))
+            Offer(record, Settings.BackoffAfter(record.DeliveryCount));
+        else
+            BeginArchiving(record, DeathReason.DeliveryLimit);
+    }
+
+    internal void Offer(OpenRecord record, long afterMs)
+    {
+        if (record.PreviousOfKey is not null || IsEarly(record))
+        {
+            Move(record, RecordState.Blocked);
+            return;
+        }
+        Move(record, afterMs > 0 ? RecordState.BackingOff : RecordState.Available);
+        // One more, because the clock counts whole milliseconds.
+        if (afterMs > 0)
+            _backingOff.Enqueue(record, MonotonicMs + afterMs + 1);
+        else
+            _available.Add(record);
+    }
+
+    internal void BeginArchiving(OpenRecord record, DeathReason reason)
+    {
+        Move(record, RecordState.Archiving);
+        record.Reason = reason;
+        Dead.Add(record);
+        Unblock(record);
+        if (Settings.DeadLetterTopic.Length > 0 && !record.IsRouted)
+            _backlog.Record(RangeOf(record, DeliveryState.Archiving));
+        else if (Settings.RoutesDeadLetters || record.IsRouted)
+            Dead.HasChanges |= reason == DeathReason.Rejected;
+        else
+            CompleteArchiving(record.Offset, reason, hasDeadLetter: false);
+    }
+
+    internal void Lose(OpenRecord record, LossReason reason)
+    {
+        Finish(record, DeliveryState.Archived);
+        _observer.OnLost(reason, 1);
+    }
+
+    /// <summary>Changes the state, and takes the record out of the collection of its former one.</summary>
+    internal void Move(OpenRecord record, RecordState next)
+    {
+        var former = record.State;
+        if (former == RecordState.Available)
+            _available.Remove(record);
+        else if (former == RecordState.BackingOff && _backingOff.Peek() == record)
+            _backingOff.Dequeue();
+        else if (former == RecordState.BackingOff)
+            _backingOff.Remove(record, out _, out _);
+        record.MoveTo(next);
+        if (former == RecordState.Archiving)
+            Dead.Remove(record);
+        // Its size is not known.
+        if (IsEarly(record))
+            _tally = null;
+    }
+
+    internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
+
+    private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+
+    private bool IsExpired(OpenRecord record) => ExpiryOf(record) <= _wallClockMs;
+
+    /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
+    private long ExpiryOf(OpenRecord record)
+    {
+        var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
+        var startMs = record.Facts.TimestampMs;
+        return SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ArrivalMs - startMs
+            ? long.MaxValue
+            : startMs + ttlMs + (Consumers.IsWaiting ? ArrivalMs : 0);
+    }
+
+    /// <summary>A range says only that a former leader has given the record up.</summary>
+    private DeathReason GuessReason(OpenRecord record) =>
+        !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
+        : IsExpired(record) ? DeathReason.Expired
+        : DeathReason.Rejected;
+
+    /// <summary>The backlog has archived so many records between these offsets. Early ones among them end too.</summary>
+    private void OnSkipped(long count, (long First, long End) range, LossReason? loss)
+    {
+        if (count == 0)
+            return;
+        if (loss is { } reason)
+        {
+            _observer.OnLost(reason, count);
+            _tally = null;
+        }
+        var length = range.End - range.First;
+        var candidates = length < _early.Count ? Enumerable.Range(0, (int)length).Select(index => range.First + index) : _early.Keys;
+        foreach (var record in candidates.Where(offset => !_backlog.Contains(offset)).Select(_early.GetValueOrDefault).ToList())
+        {
+            if (record is { Holder: not null })
+                TakeFromHolder(record);
+            if (record is not null)
+                Remove(record);
+        }
+    }
+
+    private void Finish(OpenRecord record, DeliveryState state)
+    {
+        if (IsEarly(record))
+            _backlog.Finish(RangeOf(record, state));
+        else
+            _backlog.Record(RangeOf(record, state));
+        Remove(record);
+    }
+
+    private void Remove(OpenRecord record)
+    {
+        Move(record, RecordState.Done);
+        if (_byOffset.Remove(record.Offset, out var link))
+            _open.Remove(link);
+        else
+            _early.Remove(record.Offset);
+        ContentBytes -= record.ResidentBytes;
+        Unblock(record);
+    }
+
+    private void Unblock(OpenRecord record)
+    {
+        if (_keys.Remove(record) is { State: RecordState.Blocked } next)
+            Offer(next, afterMs: 0);
+    }
+
+    private static StateRange RangeOf(OpenRecord record, DeliveryState state) =>
+        new(record.Offset, record.Offset, state, record.DeliveryCount);
+}

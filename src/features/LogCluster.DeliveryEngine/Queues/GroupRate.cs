@@ -1,0 +1,79 @@
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// This node's part of <c>share.max.records.per.second</c>: a token bucket with the fraction of the group's partitions that it leads.
+/// Thread-safe.
+/// </summary>
+public sealed class GroupRate(string groupId, QueueServices services)
+{
+    /// <summary>How often a fetch without tokens looks again.</summary>
+    public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
+
+    /// <summary>A worker that polls once in this time still gets the whole rate.</summary>
+    private const double BurstSeconds = 1;
+
+    private readonly Lock _lock = new();
+    private double _tokens;
+    private double _fraction;
+    private long _filledAt = services.Time.GetTimestamp();
+    private long? _refreshedAt;
+
+    /// <summary>Takes up to so many tokens. There are none until the group coordinator has named the partitions.</summary>
+    public int Take(int wanted, int recordsPerSecond)
+    {
+        lock (_lock)
+        {
+            var now = services.Time.GetTimestamp();
+            var rate = recordsPerSecond * _fraction;
+            _tokens = Math.Min(_tokens + (rate * services.Time.GetElapsedTime(_filledAt, now).TotalSeconds), 1 + (rate * BurstSeconds));
+            _filledAt = now;
+            if (_refreshedAt is not { } at || services.Time.GetElapsedTime(at, now) > RefreshInterval)
+            {
+                _refreshedAt = now;
+                RefreshAsync()
+                    .OnFailure(failure =>
+                        services.Runtime.Failures.Report(FailureDomain.Coordinator, "the rate of a share group", failure)
+                    );
+            }
+            var taken = (int)Math.Min(wanted, _tokens);
+            _tokens -= taken;
+            return taken;
+        }
+    }
+
+    public void Return(int unused)
+    {
+        lock (_lock)
+            _tokens += unused;
+    }
+
+    private async Task RefreshAsync()
+    {
+        var request = new ShareGroupDescribeRequest { GroupIds = [groupId] };
+        var described = await services.Router.CallAsync(
+            services.Router.ShardOf(InternalTopic.Offsets, groupId),
+            () => services.Groups.DescribeAsync(request),
+            async leader =>
+            {
+                using var response = await services.Router.SendAsync(leader, request, version: 1);
+                return response.Body;
+            },
+            unreachable: new()
+        );
+        var topics = described
+            .Groups.SelectMany(group => group.Members)
+            .SelectMany(member => member.SubscribedTopicNames)
+            .Distinct(StringComparer.Ordinal);
+        var partitions = topics.SelectMany(name => services.Image.FindTopic(name)?.Partitions.Values ?? []).ToList();
+        if (partitions.Count == 0)
+            return;
+        lock (_lock)
+            _fraction = (double)partitions.Count(partition => partition.Leader == services.Self) / partitions.Count;
+    }
+}

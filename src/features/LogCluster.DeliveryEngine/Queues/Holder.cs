@@ -1,0 +1,18 @@
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// Owns records of a <see cref="DeliveryWindow"/> until it settles them. There are two kinds: the lock of a share group's member, an
+/// <see cref="Acquisition"/>, and a <see cref="ConsumerHolder"/>. Only the window changes what they hold.
+/// </summary>
+public abstract class Holder;
+
+/// <summary>
+/// Holds the records that were pushed to the consumers of one channel. No clock takes them away, and they are not stored.
+/// </summary>
+public class ConsumerHolder : Holder
+{
+    /// <summary>The offsets that it has got and has not settled.</summary>
+    public IReadOnlySet<long> Unacknowledged => Offsets;
+
+    internal HashSet<long> Offsets { get; } = [];
+}

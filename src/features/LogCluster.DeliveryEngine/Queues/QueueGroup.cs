@@ -1,0 +1,126 @@
+using LogCluster.Coordinators.Groups.Share;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>The settings, the rate limit and the reports that all share partitions of one group on this node use. Thread-safe.</summary>
+public sealed partial class QueueGroup(string id, QueueServices services) : IQueueObserver
+{
+    private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
+    private volatile KnownSettings? _known;
+
+    public string Id => id;
+
+    public GroupRate Rate { get; } = new(id, services);
+
+    /// <summary>The settings of the group in the newest metadata, with its newest declaration.</summary>
+    public QueueSettings Settings
+    {
+        get
+        {
+            var image = services.Image;
+            var known = _known;
+            var version = (image.NextOffset, services.Declarations.Version);
+            if (known is null || known.Version != version)
+            {
+                // Most changes of the metadata concern other groups, and a comparison is cheaper than parsing.
+                var group = new ConfigResource(ConfigResource.GroupType, id);
+                var declaration = services.Declarations.Find(id) ?? (services.Declarations.IsDeclared(id) ? known?.Declaration : null);
+                (object, object, object, object) inputs = (image.ConfigsOf(group), image.Owners.Of(group), image.Features, services.Config);
+                var isSame = known is not null && inputs == known.Inputs && declaration == known.Declaration;
+                var settings = isSame ? known!.Settings : QueueSettings.Of(id, services.Config, image, declaration);
+                _known = known = new(version, inputs, declaration, settings);
+            }
+            return known.Settings;
+        }
+    }
+
+    public void OnAccepted(int count) => services.Metrics?.Accepted(id, count);
+
+    public void OnDead(DeathReason reason, bool hasDeadLetter) => services.Metrics?.Dead(id, reason, hasDeadLetter);
+
+    public void OnLost(LossReason reason, long count)
+    {
+        services.Metrics?.Lost(id, reason, count);
+        LogQueueRecordsLost(_logger, Excerpt.Of(id), count, reason);
+    }
+
+    public void OnStuck(TopicPartition partition, string reason) => LogQueueStuck(_logger, Excerpt.Of(id), partition, reason);
+
+    public void OnTruncated(TopicPartition partition, long offset) => LogQueueTruncated(_logger, partition, offset, Excerpt.Of(id));
+
+    [LoggerMessage(
+        EventId = EventIds.QueueTruncated,
+        Level = LogLevel.Warning,
+        Message = "The log of {Partition} has lost its records from offset {Offset} on, so share group {Group} goes back there"
+    )]
+    private static partial void LogQueueTruncated(ILogger logger, TopicPartition partition, long offset, string group);
+
+    [LoggerMessage(
+        EventId = EventIds.QueueRecordsLost,
+        Level = LogLevel.Warning,
+        Message = "Share group {Group} lost {Count} records before it was done with them. Cause: {Reason}"
+    )]
+    private static partial void LogQueueRecordsLost(ILogger logger, string group, long count, LossReason reason);
+
+    [LoggerMessage(
+        EventId = EventIds.QueueStuck,
+        Level = LogLevel.Warning,
+        Message = "Records of {Partition} wait in share group {Group}, because {Reason}"
+    )]
+    private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
+
+    private sealed record KnownSettings(
+        (long Image, long Declarations) Version,
+        (object Group, object Owners, object Features, object Node) Inputs,
+        QueueDeclaration? Declaration,
+        QueueSettings Settings
+    );
+}
+
+/// <summary>The parts of a node that its queues use. Thread-safe.</summary>
+/// <param name="Router">For calls that may be slow, which must not delay the writes of states.</param>
+public sealed record QueueServices(
+    NodeId Self,
+    NodeRuntime Runtime,
+    NodeReplication Replication,
+    LiveConfig Live,
+    IShareStates States,
+    ShareGroupService Groups,
+    InternalProducer Producer,
+    LeaderRouter Router,
+    IQueueDeclarations Declarations,
+    QueueRules Rules
+)
+{
+    public BatchExcerpts Excerpts { get; } = new(Runtime.Budgets.Queues, Runtime.Time);
+
+    /// <summary>Creates dead-letter topics; null until the broker can reach a controller.</summary>
+    public TopicService? Topics { get; set; }
+
+    /// <summary>Counts how records end; null on a node that measures nothing.</summary>
+    public QueueMetrics? Metrics { get; set; }
+
+    public TimeProvider Time => Runtime.Time;
+
+    public MetadataImage Image => Replication.Image;
+
+    public NodeConfig Config => Live.Current;
+
+    /// <summary>
+    /// Stretches the pauses of work that all queues repeat, in a cluster with thousands of topics. Otherwise their retries would starve
+    /// the coordinator that they wait for.
+    /// </summary>
+    public int PauseFactor => Math.Clamp(Image.Topics.Count / 500, 1, 15);
+}

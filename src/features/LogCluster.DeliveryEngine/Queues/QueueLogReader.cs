@@ -1,0 +1,378 @@
+using System.Buffers;
+using System.Globalization;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
+using LogCluster.Core.Wire;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+using LogCluster.Storage;
+using LogCluster.Storage.Segments;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
+/// <param name="loaded">Signalled when records that a read has missed have arrived from the bucket.</param>
+public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules, IOffsetWaiter loaded)
+{
+    /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
+    private const int InflatedCopyBytesMax = 16 << 20;
+
+    private static int ScanBytes => Knob.Of(128 << 10);
+
+    private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
+
+    /// <summary>The last batch that a scan did not have to look into. A small window gets the rest of it without another read.</summary>
+    private SourceBatch? _uniform;
+
+    /// <summary>The last download whose monitor it waits on.</summary>
+    private OffsetMonitor? _loading;
+
+    /// <summary>A read has missed records that are on their way from the bucket.</summary>
+    public bool IsLoading => _loading is { Current: 0, IsClosed: false };
+
+    public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
+
+    /// <summary>Where a new group starts. Throws <see cref="IOException"/>.</summary>
+    /// <param name="reset">The value of <c>share.auto.offset.reset</c>.</param>
+    public async ValueTask<long> FirstOffsetAsync(string reset, long wallClockMs)
+    {
+        var latest = partition.HighWatermark.Current;
+        if (GroupConfigs.DurationOfReset(reset) is not { } age)
+            return reset == "earliest" ? partition.Log.LogStartOffset : latest;
+        var timestampMs = Math.Max(0, wallClockMs - (long)age.TotalMilliseconds);
+        var found = await partition.Log.Tier.FindByTimestampAsync(timestampMs, user: null, CancellationToken.None);
+        return Math.Min(latest, found?.Offset ?? latest);
+    }
+
+    /// <summary>Waits for a while until these records can be read. It completes at once unless they are in the bucket.</summary>
+    public async ValueTask LoadAsync(List<OpenRecord> records, TimeSpan timeout)
+    {
+        foreach (var (first, _) in RunsOf(records).TakeWhile(run => run.First < partition.Log.LocalStartOffset))
+        {
+            var read = partition.Log.Read(first, maxBytes: 1);
+            read.Slice?.Dispose();
+            if (read.Error == ErrorCode.None)
+                continue;
+
+            // A member whose records cannot be read would acquire them again at once, so a failure takes the time too.
+            if (
+                await (read.Loading ?? partition.HighWatermark).WaitForAsync(read.Loading is null ? long.MaxValue : 1, timeout)
+                != WaitOutcome.Reached
+            )
+                return;
+        }
+    }
+
+    /// <summary>Admits the next batches to the window, under its lock. Returns the errors of a consumer's read.</summary>
+    /// <param name="wanted">It stops after the batch that makes so many records available.</param>
+    public ErrorCode Scan(DeliveryWindow window, int wanted)
+    {
+        var position = window.NextOffset;
+        if (position >= _uniform?.BaseOffset && position < _uniform.NextOffset)
+        {
+            AdmitRest(_uniform, position, window);
+            return ErrorCode.None;
+        }
+        using var bytes = ReadFrom(position, window.Settings.Scan, out var read);
+        if (bytes is null)
+            return ErrorOf(read);
+        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+        {
+            var header = batch.Header;
+            _ = window.NextAvailable();
+            // With priorities, the next record may lie in an earlier batch, or in a much later one.
+            if (window.IsFull || window.NextOffset < position || (window.AvailableCount >= wanted && !window.HasInherited))
+                break;
+            if (window.NextOffset < header.NextOffset)
+            {
+                if (!batch.IsCrcValid())
+                    return ReportDamage(window.NextOffset);
+                window.Skip(position, header.BaseOffset, LossReason.Compaction);
+                if (header.IsControl || read.IsAborted(header))
+                    window.Skip(position, header.NextOffset, loss: null);
+                else
+                    Admit(batch, position, window);
+            }
+            position = header.NextOffset;
+        }
+        return ErrorCode.None;
+    }
+
+    /// <summary>Shows a survey the next records, under the lock of its window. Returns the errors of a consumer's read.</summary>
+    public ErrorCode Survey(IBacklogSurvey survey, ScanSettings settings)
+    {
+        var endOffset = EndFor(settings);
+        using var bytes = ReadFrom(survey.EndOffset, settings, out var read);
+        if (bytes is null)
+        {
+            if (read.Error == ErrorCode.None)
+                survey.SkipTo(Math.Max(survey.EndOffset, endOffset));
+            return ErrorOf(read);
+        }
+        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+        {
+            if (!batch.IsCrcValid())
+                return ReportDamage(survey.EndOffset);
+            var isVisible = !batch.Header.IsControl && !read.IsAborted(batch.Header);
+            using var records = new RecordReader(batch);
+            while (isVisible && records.MoveNext())
+            {
+                if (records.Current.Offset >= survey.EndOffset && records.Current.Offset < batch.Header.NextOffset)
+                    survey.Add(records.Current.Offset, FactsOf(records.Current, settings));
+            }
+            survey.SkipTo(batch.Header.NextOffset);
+        }
+        return ErrorCode.None;
+    }
+
+    /// <summary>The window only has to wait for records that are pending, and notices by itself those that retention has removed.</summary>
+    private static ErrorCode ErrorOf(in PartitionRead read) =>
+        read.Error == ErrorCode.OffsetOutOfRange || read.IsPending ? ErrorCode.None : read.Error;
+
+    /// <summary>Null if the read has found no batch.</summary>
+    private PooledBuffer? ReadFrom(long offset, ScanSettings settings, out PartitionRead read)
+    {
+        read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
+        Watch(read.Loading);
+        using var slice = read.Slice;
+        if (slice is null)
+            return null;
+        var bytes = new PooledBuffer(slice.Length);
+        try
+        {
+            slice.CopyTo(0, bytes.Span);
+            return bytes;
+        }
+        catch (IOException)
+        {
+            bytes.Dispose();
+            throw;
+        }
+    }
+
+    private void Watch(OffsetMonitor? loading)
+    {
+        if (loading is not null && Interlocked.Exchange(ref _loading, loading) != loading)
+            _ = loading.Register(1, loaded);
+    }
+
+    private ErrorCode ReportDamage(long offset)
+    {
+        partition.Faults.ReportDamage(offset);
+        return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
+    }
+
+    /// <summary>Looks into a batch only if the window needs the facts of its records, or compaction has removed some.</summary>
+    /// <param name="position">The scan has met no record from here on, so a gap between here and the next one is real.</param>
+    private void Admit(in RecordBatchView batch, long position, DeliveryWindow window)
+    {
+        var header = batch.Header;
+        var settings = window.Settings.Scan;
+        var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
+        if (settings.LooksIntoBatches || header.RecordCount <= header.LastOffsetDelta)
+        {
+            using var records = new RecordReader(batch);
+            while (records.MoveNext())
+            {
+                var record = records.Current;
+                if (window.IsFull)
+                    return;
+                if (record.Offset > window.NextOffset)
+                    window.Skip(position, Math.Min(record.Offset, header.NextOffset), LossReason.Compaction);
+                if (record.Offset == window.NextOffset && record.Offset < header.NextOffset)
+                    window.Admit(new(record.Offset, source, FactsOf(record, settings)));
+                position = Math.Max(position, record.Offset + 1);
+                if (window.NextOffset < position)
+                    return;
+            }
+            if (records.Fault == RecordFault.None)
+                window.Skip(position, header.NextOffset, LossReason.Compaction);
+        }
+        else
+        {
+            _uniform = source;
+        }
+        AdmitRest(source, position, window);
+    }
+
+    private static void AdmitRest(SourceBatch source, long position, DeliveryWindow window)
+    {
+        while (window.NextOffset >= position && window.NextOffset < source.NextOffset && !window.IsFull)
+            window.Admit(new(window.NextOffset, source, MessageFacts.Unknown));
+    }
+
+    private MessageFacts FactsOf(in RecordView record, ScanSettings settings)
+    {
+        var facts = settings.Format?.FactsOf(record) ?? new(record.TimestampMs);
+        return facts with
+        {
+            TtlMs = settings.ReadsTtl ? Math.Min(facts.TtlMs, TtlHeaderOf(record)) : facts.TtlMs,
+            BodyBytes = record.Value.Span.Length,
+            SizeBytes = record.BodySizeBytes,
+            Priority = (byte)Math.Min(facts.Priority, rules.OrdersByPriority ? settings.PriorityMax : 0),
+            KeyHash = settings.OrdersByKey && record.Key.HasValue ? Crc32C.Compute(record.Key.Span) : null,
+        };
+    }
+
+    /// <summary>The broker ignores a header that is not a number.</summary>
+    private static long TtlHeaderOf(in RecordView record)
+    {
+        var ttlMs = long.MaxValue;
+        foreach (var header in record.Headers)
+        {
+            if (
+                header.KeyUtf8.SequenceEqual(QueueHeaders.TtlMs)
+                && long.TryParse(header.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var ownMs)
+            )
+                ttlMs = Math.Min(ttlMs, ownMs);
+        }
+        return ttlMs;
+    }
+
+    /// <summary>
+    /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
+    /// which archives them. If the records are less than half of their batches, the member gets excerpts instead.
+    /// </summary>
+    public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes);
+
+    /// <summary>The same for any records, in ascending order.</summary>
+    public RecordData? Read(List<OpenRecord> records) =>
+        Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes));
+
+    /// <param name="batchBytes">The size of their batches.</param>
+    private RecordData? Read(List<OpenRecord> wanted, int batchBytes)
+    {
+        try
+        {
+            var usedBytes = wanted.Sum(record => (double)record.Batch.SizeBytes / record.Batch.OffsetCount);
+            if (2 * usedBytes < batchBytes && ReadExcerpts(wanted, batchBytes) is { } few)
+                return few;
+            return ReadWhole(wanted, batchBytes);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Null if a batch has no excerpt, or if the excerpts are larger than the compressed batches.</summary>
+    private byte[]? ReadExcerpts(List<OpenRecord> wanted, int batchBytes)
+    {
+        var joined = new ArrayBufferWriter<byte>();
+        foreach (var records in wanted.GroupBy(record => record.Batch.BaseOffset, record => record.Offset))
+        {
+            if (!excerpts.TryWrite(partition, _epoch, records.Key, [.. records], joined) || joined.WrittenCount > batchBytes)
+                return null;
+        }
+        return joined.WrittenSpan.ToArray();
+    }
+
+    private RecordData? ReadWhole(List<OpenRecord> wanted, int batchBytes)
+    {
+        var slices = new List<LogSlice>();
+        try
+        {
+            foreach (var (first, end) in RunsOf(wanted))
+            {
+                for (var offset = first; offset < end; )
+                {
+                    var read = partition.Log.Read(offset, batchBytes, end);
+                    Watch(read.Loading);
+                    if (read.Error != ErrorCode.None)
+                        return null;
+                    if (read.Slice is null)
+                        break;
+                    slices.Add(read.Slice);
+                    offset = read.NextOffset;
+                }
+            }
+            return TakeJoined(slices);
+        }
+        finally
+        {
+            slices.ForEach(slice => slice.Dispose());
+        }
+    }
+
+    private static List<(long First, long End)> RunsOf(List<OpenRecord> wanted)
+    {
+        var runs = new List<(long First, long End)>();
+        foreach (var record in wanted)
+        {
+            if (runs is [.., var last] && last.End >= record.Batch.BaseOffset)
+                runs[^1] = (last.First, record.Batch.NextOffset);
+            else
+                runs.Add((record.Offset, record.Batch.NextOffset));
+        }
+        return runs;
+    }
+
+    private static RecordData TakeJoined(List<LogSlice> slices)
+    {
+        if (slices is [var only])
+        {
+            slices.Clear();
+            return new(only);
+        }
+        var joined = new byte[slices.Sum(slice => slice.Length)];
+        var at = 0;
+        foreach (var slice in slices)
+        {
+            slice.CopyTo(0, joined.AsSpan(at, slice.Length));
+            at += slice.Length;
+        }
+        return joined;
+    }
+
+    /// <summary>Copies the records at ascending offsets, a batch at a time; null for each that the log no longer has.</summary>
+    /// <param name="bytesMax">It holds about so many bytes of copies at a time, or one record.</param>
+    /// <param name="tooLarge">Gets the offsets of records that decompress to too much memory. Their copies are null, too.</param>
+    public IEnumerable<OutgoingRecord?> Copy(IReadOnlyList<long> offsets, int bytesMax, HashSet<long> tooLarge)
+    {
+        var copies = new Dictionary<long, OutgoingRecord?>();
+        foreach (var offset in offsets)
+        {
+            if (!copies.ContainsKey(offset))
+                copies = CopyFromBatch(offset, [.. offsets], bytesMax, tooLarge);
+            yield return copies.GetValueOrDefault(offset);
+        }
+    }
+
+    private Dictionary<long, OutgoingRecord?> CopyFromBatch(long offset, HashSet<long> wanted, int bytesMax, HashSet<long> tooLarge)
+    {
+        var copies = new Dictionary<long, OutgoingRecord?>();
+        var room = bytesMax;
+        // The cursor checks the batch again, or a flipped bit would get a valid checksum in the copy.
+        using var cursor = new LogCursor(partition.Log, offset, bytesMax: 1);
+        if (!cursor.MoveNext())
+        {
+            // No replica can repair the bucket, and the records must not count as lost because it is away.
+            if (cursor.Error != ErrorCode.None && offset >= partition.Log.LogStartOffset && offset < partition.Log.LocalStartOffset)
+                throw new IOException($"{partition.TopicPartition} cannot be read from the bucket yet.");
+            if (cursor.Error == ErrorCode.CorruptMessage)
+                partition.Faults.ReportDamage(offset);
+            var mayRecover =
+                cursor.Error == ErrorCode.KafkaStorageError || (cursor.Error == ErrorCode.CorruptMessage && partition.HasOtherInSync);
+            return mayRecover ? throw new IOException($"{partition.TopicPartition} cannot be read.") : copies;
+        }
+
+        using var records = new RecordReader(cursor.View);
+        while (records.MoveNext())
+        {
+            var record = records.Current;
+            if (record.Offset < offset || !wanted.Contains(record.Offset))
+                continue;
+            if (record.BodySizeBytes > Math.Max(InflatedCopyBytesMax, cursor.Header.SizeBytes))
+                tooLarge.Add(record.Offset);
+            copies[record.Offset] = tooLarge.Contains(record.Offset) ? null : OutgoingRecord.CopyOf(record);
+            room -= record.BodySizeBytes;
+            if (room < 0)
+                break;
+        }
+        return copies;
+    }
+}

@@ -1,0 +1,94 @@
+using System.Collections.Concurrent;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// Has new leaders load their queues, so that expiry, dead letters and metrics wait for no fetch. A leader does not know which groups read
+/// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch.
+/// It also notifies leaders of states that were reset or deleted, because a queue at rest does not ask. Thread-safe.
+/// </summary>
+public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services)
+{
+    /// <summary>Gives the leader time to apply the same metadata, and joins many changes into one round.</summary>
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>A leader of Kafka ignores the request, so the rounds may never end.</summary>
+    private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(30);
+
+    private readonly OffsetMonitor _changes = new(services.Time);
+    private readonly ConcurrentQueue<ShareKey> _replaced = [];
+
+    /// <summary>Call it when a partition may have another leader.</summary>
+    public void Wake() => _changes.Advance(_changes.Current + 1);
+
+    public void OnReplaced(ShareKey key)
+    {
+        _replaced.Enqueue(key);
+        Wake();
+    }
+
+    public void Stop() => _changes.Close();
+
+    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    public async Task RunAsync()
+    {
+        var seen = 0L;
+        var pause = Timeout.InfiniteTimeSpan;
+        while (true)
+        {
+            var hasChanged = await _changes.WaitForAsync(seen + 1, pause) == WaitOutcome.Reached;
+            if (await _changes.WaitForAsync(long.MaxValue, services.PauseFactor * FirstPause) == WaitOutcome.Closed)
+                return;
+            seen = _changes.Current;
+            var shards = await coordinator.FindUnloadedAsync();
+            await AskLeadersAsync(TakeReplaced(), loads: false);
+            await AskLeadersAsync(shards.SelectMany(keys => keys ?? []), loads: true);
+            if (shards.TrueForAll(keys => keys is []))
+                pause = Timeout.InfiniteTimeSpan;
+            else
+                pause = hasChanged ? FirstPause : TimeSpan.FromTicks(Math.Min(2 * pause.Ticks, PauseMax.Ticks));
+        }
+    }
+
+    private IEnumerable<ShareKey> TakeReplaced()
+    {
+        while (_replaced.TryDequeue(out var key))
+            yield return key;
+    }
+
+    /// <param name="loads">False only has the queues that are loaded verify their states.</param>
+    private async Task AskLeadersAsync(IEnumerable<ShareKey> keys, bool loads) =>
+        await keys.Distinct()
+            .GroupBy(key => (key.GroupId, key.Partition.TopicId), key => key.Partition.Partition)
+            .Select(same => AskLeadersAsync(same.Key.GroupId, same.Key.TopicId, same, loads))
+            .InOrderAsync();
+
+    /// <summary>Returns the partitions whose leaders were reached.</summary>
+    private Task<List<TopicPartition>> AskLeadersAsync(string groupId, Uuid topicId, IEnumerable<int> partitions, bool loads) =>
+        services.Router.CallAsync(
+            services.Image.FindTopic(topicId) is { } topic ? partitions.Select(index => new TopicPartition(topic.Name, index)) : [],
+            led =>
+            {
+                Action<ShareKey> act = loads ? queues.Load : queues.Verify;
+                led.ForEach(id => act(new(groupId, new(topicId, id.Partition))));
+                return Task.FromResult(led);
+            },
+            async (leader, led) =>
+            {
+                var asked = led.ConvertAll(id => new ReadShareGroupStateSummaryRequest.PartitionData { Partition = id.Partition });
+                var request = new ReadShareGroupStateSummaryRequest
+                {
+                    GroupId = groupId,
+                    LoadsQueues = loads,
+                    VerifiesQueues = !loads,
+                    Topics = [new() { TopicId = topicId, Partitions = asked }],
+                };
+                using var response = await services.Router.SendAsync(leader, request, version: 1);
+                return led;
+            }
+        );
+}

@@ -1,0 +1,129 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Groups.Share;
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Groups;
+using LogCluster.Protocol.GroupRecords;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>The parts of a node that serve share groups, for its handlers and reports. Thread-safe.</summary>
+/// <param name="Coordinator">The states that this node stores.</param>
+public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions) : IShareProgress
+{
+    /// <summary>The consumers of AMQP are no members, and without its state their queue would deliver everything again.</summary>
+    private static readonly Fault OwnedByQueue = new(ErrorCode.NonEmptyGroup, "The group belongs to an AMQP queue: delete that queue.");
+
+    private static readonly Fault Consumed = new(ErrorCode.NonEmptyGroup, "The AMQP queue has consumers: stop them, or hold the group.");
+
+    public ShareGroupService Groups => Services.Groups;
+
+    /// <summary>
+    /// Loads a queue that this node leads, at the request of its <see cref="QueueStarter"/>. The caller gets nothing of it.
+    /// </summary>
+    public void Load(ShareKey key) => Partitions.Load(key);
+
+    /// <inheritdoc cref="SharePartitionTable.Verify"/>
+    public void Verify(ShareKey key) => Partitions.Verify(key);
+
+    public Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked) =>
+        StatesOfAsync(groupId, asked, wantsOutlines: false);
+
+    /// <summary>The summaries of some partitions, or with null of all. See <see cref="IShareStates.SummarizeAsync"/>.</summary>
+    public async Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked, bool wantsOutlines)
+    {
+        var (error, initialized) = await Groups.PartitionsOfAsync(groupId);
+        var names = Services.Image.TopicNamesById;
+        var known = initialized
+            .Where(id => names.ContainsKey(id.TopicId))
+            .ToDictionary(id => new TopicPartition(names[id.TopicId], id.Partition));
+        var wanted = (asked?.Distinct() ?? known.Keys).Order().ToList();
+        var results = await wanted
+            .Select(id =>
+                known.TryGetValue(id, out var stored)
+                    ? Services.States.SummarizeAsync(new(groupId, stored), wantsOutlines)
+                    : Task.FromResult((Error: ErrorCode.None, State: ShareState.None))
+            )
+            .InOrderAsync();
+        if (error == ErrorCode.None && results.Exists(result => result.Error != ErrorCode.None))
+            error = ErrorCode.CoordinatorLoadInProgress;
+        var offline = wanted.Where((_, index) => results[index].Error == ErrorCode.CoordinatorNotAvailable).ToHashSet();
+        // A state that is being loaded is there in a moment, so only offline ones are worth a partial result.
+        var isPartial = offline.Count > 0 && offline.Count == results.Count(result => result.Error != ErrorCode.None);
+        return error == ErrorCode.None || isPartial
+            ? new(error, [.. wanted.Zip(results.Select(result => result.State))]) { Offline = offline }
+            : new(error, []);
+    }
+
+    /// <inheritdoc cref="ShareGroupService.AlterOffsetsAsync"/>
+    public Task<Fault?> AlterOffsetsAsync(
+        string groupId,
+        IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
+        bool isSkip,
+        Requester requester
+    ) =>
+        WithHistoryAsync(
+            groupId,
+            async before => FaultOfReset(groupId, before) ?? await Groups.AlterOffsetsAsync(groupId, startOffsets, isSkip),
+            (id, from) =>
+                !startOffsets.TryGetValue(id, out var offset) ? null
+                : !isSkip ? offset
+                : offset == from ? from + 1
+                : from,
+            requester
+        );
+
+    /// <inheritdoc cref="ShareGroupService.DeleteOffsetsAsync"/>
+    public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds, Requester requester) =>
+        WithHistoryAsync(
+            groupId,
+            _ =>
+                Services.Declarations.IsDeclared(groupId)
+                    ? Task.FromResult<Fault?>(OwnedByQueue)
+                    : Groups.DeleteOffsetsAsync(groupId, topicIds),
+            (id, _) => topicIds?.Contains(id.TopicId) == false ? null : -1,
+            requester
+        );
+
+    /// <summary>The coordinator refuses a reset beside members. Only the states know of the consumers of AMQP.</summary>
+    private Fault? FaultOfReset(string groupId, ShareProgress progress)
+    {
+        if (!Services.Declarations.IsDeclared(groupId) || Services.Image.IsHeld(groupId))
+            return null;
+        var (error, states) = progress;
+        return states.Any(one => one.State.Notes is { IsConsumed: true }) ? Consumed
+            : error.IsRetriable() ? new(error, "The state of the AMQP queue cannot be read, so it may have consumers.")
+            : null;
+    }
+
+    /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
+    /// <param name="targetOf">Gets the former start offset, and returns the new one; null if the partition stays as it is.</param>
+    private async Task<Fault?> WithHistoryAsync(
+        string groupId,
+        Func<ShareProgress, Task<Fault?>> change,
+        Func<TopicIdPartition, long, long?> targetOf,
+        Requester requester
+    )
+    {
+        var progress = await StatesOfAsync(groupId, asked: null);
+        var (_, states) = progress;
+        var moves =
+            from before in states
+            let topicId = Services.Image.FindTopic(before.Id.Topic)?.Id ?? default
+            let target = targetOf(new(topicId, before.Id.Partition), before.State.StartOffset)
+            where target is not null && before.State.StartOffset >= 0
+            select new OffsetChangeValue.Move
+            {
+                Topic = before.Id.Topic,
+                TopicId = topicId,
+                Partition = before.Id.Partition,
+                From = before.State.StartOffset,
+                To = target.Value,
+            };
+        var fault = await change(progress);
+        if (fault is null && states.Count > 0)
+            await Groups.NoteChangeAsync(groupId, [.. moves], requester);
+        return fault;
+    }
+}

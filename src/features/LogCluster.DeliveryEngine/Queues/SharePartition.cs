@@ -1,0 +1,546 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// One partition as a queue of one share group (KIP-932), for one leader epoch: the driver of a <see cref="DeliveryWindow"/> on a log.
+/// <code>
+/// a request   acknowledges or acquires in the window, under the lock, and waits in StoreAsync before it responds
+/// consumers   of a declared queue are served in Drive, under the same lock
+/// the loop    takes the changes of all holders from the window, and writes them to the share coordinator, one write at a time
+/// </code>
+/// So no member learns of a change that a new leader would not know. The coordinator fences the writes of a former leader. A share
+/// partition that is closed or fenced is never repaired: the table loads a new one. Thread-safe.
+/// <para>
+/// The loop also times the broker. If it comes late, because the process stood still or a write hung, then members could not acknowledge
+/// either, and their locks are excused.
+/// </para>
+/// <para>A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens.</para>
+/// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
+/// </summary>
+public sealed class SharePartition : IOffsetWaiter
+{
+    /// <summary>A busy queue looks this often for expired records. One that rests does so no more often.</summary>
+    private const int TickMs = 1_000;
+
+    private const int RestAfterMs = 3_000;
+
+    /// <summary>Consumers that hold records of a former leader attach within this time after the load.</summary>
+    private const int AttachMsMax = 5_000;
+
+    /// <summary>A queue whose members fetch in vain asks this often whether its state still exists.</summary>
+    private const int VerifyIntervalMs = 30_000;
+
+    /// <summary>One without members relies on its coordinator to say so. But that notice may be lost, and Kafka sends none.</summary>
+    private const int SleepMsMax = 3_600_000;
+
+    /// <summary>The memory of a loaded queue without records, with its loops and its part of a group.</summary>
+    private const int EmptyBytes = 5_000;
+
+    private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>Guards the window and all mutable fields.</summary>
+    private readonly Lock _lock = new();
+
+    private readonly QueueServices _services;
+    private readonly ShareStateStore _state;
+    private readonly WindowFeeder _feeder;
+
+    /// <summary>The zero of <see cref="MonotonicMs"/>, on the monotonic clock.</summary>
+    private readonly long _createdAt;
+
+    private readonly PartitionWatch _watch;
+    private readonly MemoryCharge _memory;
+
+    /// <summary>The number of completed writes.</summary>
+    private readonly OffsetMonitor _stored;
+
+    /// <summary>Null until the state is loaded.</summary>
+    private DeliveryWindow? _window;
+
+    /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
+    private ShareState _written = ShareState.None;
+
+    /// <summary>The number of writes that have begun: that of the completed ones, or one more.</summary>
+    private long _writeCount;
+
+    /// <summary>When the loop writes even without a change, to learn whether it is fenced.</summary>
+    private long _verifyAtMs;
+
+    /// <summary>When the last round of the loop began.</summary>
+    private long _roundMs;
+    private volatile QueueSettings? _roundSettings;
+
+    /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
+    private long _loopDueMs;
+
+    /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
+    private bool _hasWaitingFetches;
+
+    /// <summary>When it rests, unless a holder gets records before.</summary>
+    private long _restAtMs;
+    private bool _wasConsumed;
+    private volatile Action? _wakeConsumers;
+
+    public SharePartition(QueueGroup group, Partition partition, QueueServices services)
+    {
+        (Group, Source, _services) = (group, partition, services);
+        Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
+        Log = new(partition, services.Excerpts, services.Rules, loaded: this);
+        _memory = new(services.Runtime.Budgets.Queues.ShareOf(group.Settings.Payer));
+        _feeder = new(Log, _memory);
+        _state = new(this, services);
+        _createdAt = services.Time.GetTimestamp();
+        _watch = new(partition, services.Time);
+        (_stored, Offers, DeadLettersPending) = (new(services.Time), new(services.Time), new(services.Time));
+    }
+
+    public ShareKey Key { get; }
+
+    public QueueGroup Group { get; }
+
+    public Partition Source { get; }
+
+    public QueueLogReader Log { get; }
+
+    /// <summary>The leader epoch that it serves. The coordinator fences writes with it.</summary>
+    public LeaderEpoch Epoch => _state.Epoch;
+
+    /// <inheritdoc cref="DeadRecords.WaitReason"/>
+    public string? WaitReason
+    {
+        get => _window?.Dead.WaitReason;
+        set => _window?.Dead.WaitReason = value;
+    }
+
+    /// <inheritdoc cref="DeadRecords.InFlight"/>
+    public QueueNotes.StoredShipment? InFlight => _window?.Dead.InFlight;
+
+    /// <summary>The memory of those dead letters, as records and as a batch.</summary>
+    public int ShipmentBytes { get; set; }
+
+    /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
+    public OffsetMonitor DeadLettersPending { get; }
+
+    /// <summary>The share of its user in the budget for queues.</summary>
+    public MemoryBudget Memory => _memory.Budget;
+
+    /// <summary>Its window is far larger than it could grow now. At rest it then gives up records that wait for their keys.</summary>
+    public bool HasSurplus => _memory.Bytes > 2 * (Memory.FreeBytes + EmptyBytes);
+
+    /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
+    public OffsetMonitor Offers { get; }
+
+    public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
+
+    /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
+    public bool NeedsSuccessor { get; private set; } = true;
+
+    /// <inheritdoc cref="ShareStateStore.InheritedEndOffset"/>
+    public long InheritedEndOffset => _state.InheritedEndOffset;
+
+    /// <summary>All records below this offset are done, also for the next leader.</summary>
+    public long StoredStartOffset => _state.StartOffset;
+
+    /// <summary>The simulator must not let other code overtake the calling thread.</summary>
+    internal bool IsLockHeld => _lock.IsHeldByCurrentThread;
+
+    private long MonotonicMs => (long)_services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
+
+    /// <summary>Runs until the leadership ends, the state is fenced, or <see cref="Close"/> is called.</summary>
+    public async Task RunAsync()
+    {
+        var error = await LoadAsync();
+        for (_watch.Mark(); error == ErrorCode.None && !IsClosed && !Use(MustReload); _watch.Mark())
+        {
+            var change = Use(NextChange);
+            if (Use(window => InFlight is not null || (!window.Settings.HasRouter && window.Dead.WaitingCount > 0)))
+                DeadLettersPending.Advance(DeadLettersPending.Current + 1);
+            if (change is not null)
+                error = await WriteAsync(change);
+            else
+                await _watch.WaitAsync(Use(ScheduleLoop), Use(WaitsForRecords));
+        }
+        var hasCoordinator = _services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
+        NeedsSuccessor =
+            hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || ShareStateStore.IsRetriableWrite(error));
+        if (_window is null)
+            await PauseAsync((error == ErrorCode.InvalidRequest ? 10 : _services.PauseFactor) * ShareStateStore.RetryPause);
+    }
+
+    public void Close()
+    {
+        _stored.Close();
+        _watch.Close();
+        Offers.Close();
+        DeadLettersPending.Close();
+        lock (_lock)
+            _memory.Set(0);
+        _wakeConsumers?.Invoke();
+    }
+
+    /// <summary>Wakes the loop if the group has other settings than in its last round.</summary>
+    public void FollowSettings()
+    {
+        if (!ReferenceEquals(_roundSettings, Group.Settings))
+            Wake();
+    }
+
+    /// <summary>Has the loop look for work, as after a step of the wall clock.</summary>
+    public void Wake() => _watch.Wake();
+
+    void IOffsetWaiter.Signal(WaitOutcome outcome)
+    {
+        Offers.Advance(Offers.Current + 1);
+        _wakeConsumers?.Invoke();
+        Wake();
+    }
+
+    /// <summary>Waits for a time, or until the share partition closes.</summary>
+    public Task PauseAsync(TimeSpan pause) => _watch.PauseAsync(pause);
+
+    /// <summary>Locks records for a member, unless the state is being loaded. They may leave only after <see cref="StoreAsync"/>.</summary>
+    public (ErrorCode Error, Acquisition? Taken) Acquire(string memberId, AcquireLimits limits)
+    {
+        lock (_lock)
+        {
+            var error = ErrorCode.None;
+            var hasMoved = false;
+            var taken = Use(window =>
+            {
+                var nextOffset = window.NextOffset;
+                error = _feeder.Fill(window, new(Math.Min(limits.Records, window.Settings.LocksMax), IsForHolder: true));
+                hasMoved = window.NextOffset != nextOffset;
+                return IsOutdated(window) ? null : window.Members.Acquire(memberId, limits);
+            });
+            Invariant.Check(taken is null || (taken.MemberId == memberId && taken.HeldCount == taken.Records.Count));
+            _hasWaitingFetches |= taken is null;
+            if (taken is not null || hasMoved)
+            {
+                _restAtMs = MonotonicMs + RestAfterMs;
+                _loopDueMs = Math.Min(_loopDueMs, MonotonicMs + TickMs);
+            }
+            // The loop stores the skipped records, and wakes this fetch if there are more.
+            if (taken is null && (hasMoved || MonotonicMs >= _verifyAtMs))
+                Wake();
+            return (taken is null ? error : ErrorCode.None, taken);
+        }
+    }
+
+    public void Undo(Acquisition acquisition) => Change(window => window.Members.Undo(acquisition));
+
+    /// <summary>Applies the acknowledgements of a member. The result holds only after <see cref="StoreAsync"/>.</summary>
+    public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements) =>
+        Use<ErrorCode?>(window => window.Members.Acknowledge(memberId, acknowledgements)) ?? ErrorCode.InvalidRecordState;
+
+    public void ReleaseAll(string memberId) => Change(window => window.Members.ReleaseAll(memberId));
+
+    /// <summary>The broker has hindered the member, so its current locks end without using an attempt.</summary>
+    public void Excuse(string memberId) => Change(window => window.Members.Excuse(memberId));
+
+    /// <summary>
+    /// Completes when the state is loaded and this leader has stored it; with false if it closes before. The caller must set
+    /// <see cref="ConsumerHolds.ClaimsEndMs"/> when its consumers have claimed their records.
+    /// </summary>
+    /// <param name="wake">Called, on any thread, when it closes, or somebody else changes what the consumers can get.</param>
+    public async Task<bool> AttachConsumersAsync(Action wake)
+    {
+        lock (_lock)
+        {
+            _wakeConsumers = wake;
+            _window?.Consumers.ClaimsEndMs = long.MaxValue;
+        }
+        return await _stored.WaitForAsync(1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
+    }
+
+    /// <summary>
+    /// Runs the commands of the attached consumers on the window, at the current time. Their changes gather until somebody calls
+    /// <see cref="StoreAsync"/>, except for the marks that deliveries wait for.
+    /// </summary>
+    public T Drive<T>(Func<DeliveryWindow, T> commands)
+    {
+        lock (_lock)
+        {
+            var window = Advance(_window!);
+            var (before, wasResting) = ((window.Consumers.AttemptCount, window.Consumers.Exist), IsResting(window));
+            var result = commands(window);
+            var hasDelivered = window.Consumers.AttemptCount > before.AttemptCount;
+            if (hasDelivered)
+                _restAtMs = MonotonicMs + RestAfterMs;
+            // Wakes the idle loop, so that it schedules its next idle check.
+            if (window.Marks?.HasChanges == true || (hasDelivered && wasResting) || before.Exist != window.Consumers.Exist)
+                Wake();
+            AfterUse(window);
+            return result;
+        }
+    }
+
+    /// <summary>Reads some of the log into the window, within <see cref="Drive"/>. True if another call would read more.</summary>
+    public bool Fill(FillRequest request)
+    {
+        Invariant.Check(_lock.IsHeldByCurrentThread && _window is not null);
+        if (_feeder.Fill(_window, request) == ErrorCode.None && !_feeder.IsStalled)
+            return _feeder.HasWork(_window, request);
+        // The loop tries again in each tick, and wakes the consumers when it has succeeded.
+        Wake();
+        return false;
+    }
+
+    /// <summary>The exact delivery marks of a closed share partition, for its successor; null if the stored ones say no less.</summary>
+    public MarksHandover? Handover()
+    {
+        Invariant.Check(_stored.IsClosed);
+        lock (_lock)
+        {
+            return _window?.Consumers.ExactMarks() is [_, ..] exact && !exact.SequenceEqual(_written.Notes!.DeliveryMarks)
+                ? new(_written.StateEpoch, _state.FirstSerial, _written.Notes.Serial, exact)
+                : null;
+        }
+    }
+
+    /// <summary>Takes the exact marks of a former leader, if that has made the last write before the load.</summary>
+    public void ApplyHandover(MarksHandover handover)
+    {
+        if (_state.WasLastWrittenBy(handover))
+            Change(window => window.Marks?.Narrow(handover.Marks));
+    }
+
+    /// <summary>Checks that the state was not reset or deleted, which may happen while the group has no member.</summary>
+    public void Verify() => Change(_ => _verifyAtMs = 0);
+
+    /// <summary>The first records that wait for the dead-letter topic, by offset.</summary>
+    public List<QueueNotes.DeadLetter> NextDeadLetters(int countMax) =>
+        Use<List<QueueNotes.DeadLetter>>(window =>
+            window.Settings.HasRouter
+                ? []
+                : [.. window.Dead.Waiting.Take(countMax).OrderBy(record => record.Offset).Select(record => record.ToDeadLetter())]
+        )!;
+
+    public void SetInFlight(QueueNotes.StoredShipment? shipment) => Change(window => window.Dead.InFlight = shipment);
+
+    /// <summary>Archives dead records and ends their shipment, in one write.</summary>
+    public void Archive(List<QueueNotes.DeadLetter> letters, bool haveDeadLetters) =>
+        Change(window =>
+        {
+            window.Dead.InFlight = null;
+            letters.ForEach(letter => window.CompleteArchiving(letter.Offset, (DeathReason)letter.Reason, haveDeadLetters));
+        });
+
+    /// <summary>Completes when all changes so far are stored. After an error they may or may not be.</summary>
+    public async Task<ErrorCode> StoreAsync()
+    {
+        long needed;
+        lock (_lock)
+            needed = _writeCount + (_window is not null && HasChanges(_window) ? 1 : 0);
+        Wake();
+        return await _stored.WaitForAsync(needed, StoreTimeout) switch
+        {
+            WaitOutcome.Reached => ErrorCode.None,
+            WaitOutcome.TimedOut => ErrorCode.CoordinatorNotAvailable,
+            _ => ErrorCode.NotLeaderOrFollower,
+        };
+    }
+
+    /// <summary>Counts the records by state, for metrics; null while the state is being loaded.</summary>
+    public QueueFigures? Measure() =>
+        Use(window =>
+        {
+            var undecided = Math.Max(0, Source.HighWatermark.Current - Log.EndFor(window.Settings.Scan));
+            var ageMs = window.Oldest?.Batch.TimestampMs is >= 0 and var writtenMs
+                ? Math.Max(0, _services.Runtime.WallClockMs - writtenMs)
+                : 0;
+            return new QueueFigures(
+                window.ReadyCount + undecided,
+                window.AcquiredCount,
+                window.WaitingCount,
+                window.Dead.TotalCount,
+                ageMs
+            );
+        });
+
+    private async Task<ErrorCode> LoadAsync()
+    {
+        var (error, window, state) = await _state.LoadAsync();
+        lock (_lock)
+        {
+            Invariant.Check(_window is null && _writeCount == 0);
+            (_window, _written, _loopDueMs) = (window, state, MonotonicMs);
+            _window?.Consumers.ClaimsEndMs = _wakeConsumers is null ? MonotonicMs + AttachMsMax : long.MaxValue;
+        }
+        return error;
+    }
+
+    private bool HasChanges(DeliveryWindow window) => window.HasChanges || InFlight != _written.Notes!.InFlight;
+
+    /// <summary>
+    /// The next write to the coordinator: the changed ranges, with the start offset and the counts. If nothing has changed it is null, or
+    /// from time to time an empty write, which only checks that this leader is not fenced.
+    /// </summary>
+    private ShareState? NextChange(DeliveryWindow window)
+    {
+        Invariant.Check(_lock.IsHeldByCurrentThread);
+        _loopDueMs = _roundMs = MonotonicMs;
+        // The declaration, and so its user, may become known after the load.
+        if (!ReferenceEquals(_roundSettings, window.Settings))
+            _memory.MoveTo(window.Settings.Payer);
+        _roundSettings = window.Settings;
+        // Finds expired and dead records, and the age of the oldest, without any fetch.
+        _ = _feeder.Fill(window, FillRequest.Head with { IsForHolder = !IsResting(window) });
+        if (IsResting(window))
+            Rest(window);
+        var (last, notes) = (_written.Notes!, DescribeUse(window));
+        var isSame =
+            _writeCount > 0
+            && !HasChanges(window)
+            && (last.WaitReason, last.IsConsumed, last.WaitsForExpiry) == (notes.WaitReason, notes.IsConsumed, notes.WaitsForExpiry)
+            && (last.Acquired, last.Waiting, last.Dead) == (window.AcquiredCount, window.WaitingCount, window.Dead.TotalCount);
+        _written = _written.Ranges.Count > 0 ? _written with { Ranges = [] } : _written;
+        if (isSame && MonotonicMs < _verifyAtMs)
+            return null;
+        Invariant.Check(_stored.Current == _writeCount);
+        _writeCount++;
+        _verifyAtMs = MonotonicMs + VerifyIntervalMs;
+        if (isSame)
+            return _written with { StartOffset = ShareState.NoOffset, Ranges = [], Notes = null };
+        var startOffset = window.StartOffset;
+        Invariant.Check(startOffset >= _written.StartOffset);
+        notes.Serial = last.Serial + 1;
+        QueueTruncation.Mark(notes, window.KnownEndOffset, Source.Log);
+        _written = new(_written.StateEpoch, Epoch.Value, startOffset, int.CreateSaturating(window.DoneCount))
+        {
+            Ranges = window.TakeChanges(notes),
+            Notes = notes,
+        };
+        return _written;
+    }
+
+    private void Rest(DeliveryWindow window)
+    {
+        window.Consumers.Rest();
+        if (!_feeder.HasWork(window, FillRequest.Head))
+            window.Shrink(keptCount: HasSurplus ? _feeder.AffordableCount(window) : int.MaxValue);
+    }
+
+    /// <summary>The notes from which the group gets its verdict.</summary>
+    private QueueNotes DescribeUse(DeliveryWindow window)
+    {
+        var settings = window.Settings;
+        _wasConsumed |= window.Consumers.Exist;
+        return new()
+        {
+            WaitReason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason ?? "" : "",
+            IsConsumed = window.Consumers.Exist || settings.ForwardsAll,
+            WaitsForExpiry = !_wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
+        };
+    }
+
+    private async Task<ErrorCode> WriteAsync(ShareState change)
+    {
+        var error = await _state.WriteAsync(change);
+        if (error != ErrorCode.None)
+            return error;
+        bool wasAwaited;
+        lock (_lock)
+            wasAwaited = _window!.Marks?.EndWrite() == true;
+        _stored.Advance(_writeCount);
+        if (wasAwaited)
+            _wakeConsumers?.Invoke();
+        return error;
+    }
+
+    /// <summary>The group has other settings for the records that enter the window.</summary>
+    private bool IsOutdated(DeliveryWindow window) =>
+        Group.Settings.Scan != window.Settings.Scan || Source.Settings.SuspendsExpiry != window.SuspendsExpiry;
+
+    /// <summary>An outdated window is loaded again, but only when its locks have ended, because they may not be stored.</summary>
+    private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { Members.HeldCount: 0, HasChanges: false };
+
+    /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
+    private TimeSpan ScheduleLoop(DeliveryWindow window)
+    {
+        long sleepMsMax = window.Members.HeldCount > 0 ? window.Settings.StallMs : TickMs;
+        if (IsResting(window) && !_feeder.HasWork(window, FillRequest.Head))
+            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.WallClockMs, TickMs, SleepMsMax);
+        var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, sleepMsMax);
+        _loopDueMs = MonotonicMs + sleepMs;
+        return TimeSpan.FromMilliseconds(sleepMs);
+    }
+
+    /// <summary>Judged at the start of the loop's round, so that it shrinks the window before it sleeps.</summary>
+    private bool IsResting(DeliveryWindow window) => window.Members.HeldCount == 0 && _roundMs >= _restAtMs;
+
+    private bool WaitsForRecords(DeliveryWindow window) => IsResting(window) && window is { AvailableCount: 0, HasRoom: true };
+
+    /// <summary>Brings the window to the current time and settings.</summary>
+    private DeliveryWindow Advance(DeliveryWindow window)
+    {
+        Invariant.Check(_writeCount - _stored.Current is 0 or 1 && _written.Notes is not null);
+        // An outdated window waits for its locks to end, so a renewal would stall all other workers.
+        var settings = Group.Settings;
+        if (settings.Scan == window.Settings.Scan)
+            window.Settings = settings;
+        else if (window.Settings.AllowsRenewal)
+            window.Settings = window.Settings with { AllowsRenewal = false };
+        var monotonicMs = MonotonicMs;
+        if (monotonicMs - _loopDueMs > window.Settings.StallMs)
+            window.Members.Excuse(memberId: null);
+        var before = TimersOf(window);
+        window.Advance(monotonicMs, _services.Runtime.WallClockMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
+        // The loop may be about to sleep, and would miss the end of a lock or a back-off.
+        if (before != TimersOf(window))
+            Wake();
+        return window;
+
+        // The consumers of a declared queue see to it that expired records are stored.
+        static (int, int, long) TimersOf(DeliveryWindow window) =>
+            (window.Settings.HasRouter ? 0 : window.AvailableCount, window.Members.HeldCount, window.NextDueMs);
+    }
+
+    private void AfterUse(DeliveryWindow window)
+    {
+        _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
+        if (_hasWaitingFetches && window.Members.HeldCount < window.Settings.LocksMax && window.NextAvailable() is not null)
+        {
+            _hasWaitingFetches = false;
+            Offers.Advance(Offers.Current + 1);
+        }
+    }
+
+    /// <summary>Runs on the window at the current time, for anybody but the consumers. Returns the default before there is one.</summary>
+    private T? Use<T>(Func<DeliveryWindow, T> use)
+    {
+        lock (_lock)
+        {
+            if (_window is not { } window)
+                return default;
+            var (shape, settings) = (ShapeOf(window), window.Settings);
+            var result = use(Advance(window));
+            AfterUse(window);
+            if (_wakeConsumers is { } wake && (shape != ShapeOf(window) || !ReferenceEquals(settings, window.Settings)))
+                wake();
+            return result;
+        }
+
+        static (int, int, int, long) ShapeOf(DeliveryWindow window) =>
+            (window.AvailableCount, window.OpenCount, window.Dead.WaitingCount, window.Dead.TotalCount);
+    }
+
+    private void Change(Action<DeliveryWindow> change)
+    {
+        _ = Use(window =>
+        {
+            change(window);
+            return true;
+        });
+        Wake();
+    }
+}
+
+/// <summary>The records of a share partition by state. See <see cref="QueueNotes"/>.</summary>
+public sealed record QueueFigures(long Available, long Acquired, long Waiting, long Dead, long OldestAgeMs);

@@ -1,0 +1,285 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Core.Wire;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// One request of a share session: it acknowledges, then acquires, and then waits until both are stored, which mostly takes one write.
+/// Belongs to that request.
+/// <para>
+/// Invariants: it acquires from a partition at most once. It completes once, and then has delivered or undone each acquisition. Records
+/// leave only after their delivery is stored.
+/// </para>
+/// </summary>
+public sealed class ShareRound : IOffsetWaiter
+{
+    /// <summary>Scattered batches are copied into one buffer, so a round takes no more.</summary>
+    private const int BytesMax = 4 << 20;
+
+    /// <summary>A waiting fetch looks this often whether its client is still there.</summary>
+    private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
+
+    /// <summary>Checks access and quotas, and counts the traffic.</summary>
+    private readonly RecordContext _node;
+
+    /// <summary>Owns the session, and finds the queues of its group.</summary>
+    private readonly ShareSessions _sessions;
+
+    /// <summary>Says which partitions exist, also on other brokers.</summary>
+    private readonly MetadataCache _metadata;
+
+    /// <summary>The sender of this request.</summary>
+    private readonly Client _client;
+
+    /// <summary>Outlasts the round. Another thread may end it at any moment.</summary>
+    private readonly ShareSession _session;
+
+    /// <summary>The parts of the response, in its order.</summary>
+    private readonly SortedDictionary<TopicIdPartition, ShareOutcome> _outcomes = [];
+
+    /// <summary>The monitors that announce new records, each with its value before the last attempt to acquire.</summary>
+    private readonly List<(OffsetMonitor Monitor, long Seen)> _watched = [];
+
+    /// <summary>Advances when one of those monitors does.</summary>
+    private readonly OffsetMonitor _wakes;
+
+    /// <summary>The settings of the group; null until the round has opened a queue.</summary>
+    private QueueSettings? _settings;
+
+    /// <summary>The group's rate has stopped the last attempt. No monitor announces tokens, so the round polls.</summary>
+    private bool _lacksTokens;
+
+    /// <summary>Nothing may be acknowledged or acquired any more, because the response would not wait for its write.</summary>
+    private bool _isCompleting;
+
+    internal ShareRound(RecordContext node, ShareSessions sessions, MetadataCache metadata, Client client, ShareSession session)
+    {
+        _node = node;
+        _sessions = sessions;
+        _metadata = metadata;
+        _client = client;
+        _session = session;
+        _wakes = new(node.Time);
+    }
+
+    /// <summary>How long the member holds the records that it acquires.</summary>
+    public int LockMs => (_settings ?? _sessions.SettingsOf(_session)).LockMs;
+
+    /// <summary>The partitions that the request named, and those with records or an error.</summary>
+    public IEnumerable<IGrouping<Uuid, ShareOutcome>> Outcomes => _outcomes.Values.GroupBy(outcome => outcome.Id.TopicId);
+
+    /// <summary>Adds a partition to the session.</summary>
+    public void Add(TopicIdPartition id)
+    {
+        var (error, queue) = Open(id);
+        OutcomeOf(id).Error = error;
+        // Unknown ids stay out, so a session cannot grow without end.
+        if (id.Partition < 0 || !(id.Partition < _metadata.Current.FindTopic(id.TopicId)?.Partitions.Count))
+            return;
+        if (_session.Partitions.Add(id))
+            queue?.Verify();
+    }
+
+    /// <summary>Removes partitions from the session.</summary>
+    public void Forget(IEnumerable<TopicIdPartition> ids) => _session.Partitions.ExceptWith(ids);
+
+    /// <summary>Accepts, releases or rejects records that the member holds. A round may acknowledge each partition once.</summary>
+    public void Acknowledge(TopicIdPartition id, List<Acknowledgement> acknowledgements, bool mayRenew)
+    {
+        Invariant.Check(!_isCompleting);
+        var outcome = OutcomeOf(id);
+        var (error, queue) = Open(id);
+        if (queue is not null)
+            error =
+                outcome.Acknowledged is null && Acknowledgement.AreValid(acknowledgements, mayRenew)
+                    ? queue.Acknowledge(_session.MemberId, acknowledgements)
+                    : ErrorCode.InvalidRequest;
+        outcome.AcknowledgeError = error;
+        outcome.Acknowledged = error == ErrorCode.None ? queue : null;
+    }
+
+    /// <summary>Waits until some partition has records or an error. The client's quota may lower the limit of bytes.</summary>
+    /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
+    /// <param name="hurry">Ends the wait as its timeout would.</param>
+    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken hurry = default)
+    {
+        limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
+        using var wait = BudgetedWait.Begin(
+            _node.WaitingBudget,
+            _client.Caller.Principal,
+            waitMsMax,
+            ShortWaitMax,
+            _session.Partitions.Count,
+            requestBytes
+        );
+        var startedAt = _node.Time.GetTimestamp();
+        while (!_session.IsEnded && !_node.Quotas.HasFetchDebt(_client))
+        {
+            AcquireOnce(limits);
+            var left = wait.Time - _node.Time.GetElapsedTime(startedAt);
+            if (
+                left <= TimeSpan.Zero
+                || hurry.IsCancellationRequested
+                || _watched.Count == 0
+                || _outcomes.Values.Any(outcome => outcome.Taken is not null || outcome.Error != ErrorCode.None)
+            )
+                return;
+            foreach (var outcome in _outcomes.Values)
+                outcome.StoringAcknowledgements ??= outcome.Acknowledged?.StoreAsync();
+            var seen = _wakes.Current;
+            using var wake = hurry.Register(static round => ((ShareRound)round!).Signal(WaitOutcome.Interrupted), this);
+            var longest = _lacksTokens ? GroupRate.Pause : ShortWaitMax;
+            var watches = _lacksTokens ? [] : _watched.ConvertAll(watched => watched.Monitor.Register(watched.Seen + 1, this));
+            await Task.Yield();
+            await _wakes.WaitForAsync(seen + 1, left < longest ? left : longest);
+            watches.ForEach(watch => watch?.Dispose());
+            if (wait.Time > ShortWaitMax && _client.Connection.IsAbandoned)
+                return;
+        }
+    }
+
+    public void Signal(WaitOutcome outcome) => _wakes.Advance(_wakes.Current + 1);
+
+    /// <summary>Afterwards the outcomes are final, and own their records.</summary>
+    public async Task CompleteAsync(bool endsSession)
+    {
+        Invariant.Check(!_isCompleting);
+        _isCompleting = true;
+        var startedAt = _node.Time.GetTimestamp();
+        if (endsSession)
+            _sessions.End(_session, mayStillWork: false);
+        var storing = _outcomes
+            .Values.Select(outcome =>
+                (outcome, outcome.StoringAcknowledgements ?? outcome.Acknowledged?.StoreAsync(), outcome.Source?.StoreAsync())
+            )
+            .ToList();
+        foreach (var (outcome, acknowledgements, delivery) in storing)
+        {
+            if (acknowledgements is not null)
+                outcome.AcknowledgeError = await acknowledgements;
+            if (outcome.Source?.Source.Log.View.HasRemotePart == true)
+                await outcome.Source.Log.LoadAsync(outcome.Taken!.Records, ShortWaitMax);
+            if (delivery is not null)
+                Deliver(outcome, outcome.Source!, await delivery == ErrorCode.None);
+            Invariant.Check(outcome.Acquired.Count == 0 || outcome.Error == ErrorCode.None);
+        }
+        // One slow write holds up the response, while the member's locks run in all partitions.
+        if (_node.Time.GetElapsedTime(startedAt).TotalMilliseconds > _settings?.StallMs)
+            _sessions.Excuse(_session);
+    }
+
+    private void Deliver(ShareOutcome outcome, SharePartition queue, bool isStored)
+    {
+        Invariant.Check(outcome is { Taken: not null, Acquired: [] });
+        var records = isStored && !_session.IsEnded && !_client.Connection.IsAbandoned ? queue.Log.Read(outcome.Taken) : null;
+        if (records is null)
+        {
+            queue.Undo(outcome.Taken);
+            return;
+        }
+        outcome.Records = records.Value;
+        outcome.Acquired = outcome.Taken.Ranges;
+        _node.OnConsumed(_client, outcome.Records.Length);
+        _node.Metrics?.Fetched(queue.Source.TopicPartition.Topic, outcome.Records.Length, ErrorCode.None);
+    }
+
+    private void AcquireOnce(AcquireLimits limits)
+    {
+        Invariant.Check(!_isCompleting);
+        _watched.Clear();
+        _lacksTokens = false;
+        // Partitions take turns at being served first, so that a backlog in one does not starve the others.
+        var first = _session.Partitions.TakeWhile(id => _session.LastServedFirst is { } last && id.CompareTo(last) <= 0).Count();
+        foreach (var id in _session.Partitions.Skip(first).Concat(_session.Partitions.Take(first)))
+        {
+            var (error, queue) = Open(id);
+            Acquisition? taken = null;
+            if (queue is not null)
+                (error, taken) = AcquireFrom(queue, limits);
+            if (error != ErrorCode.None)
+                OutcomeOf(id).Error = error;
+            if (taken is null)
+                continue;
+            var outcome = OutcomeOf(id);
+            Invariant.Check(outcome.Taken is null && queue is not null);
+            outcome.Error = ErrorCode.None;
+            outcome.Source = queue;
+            outcome.Taken = taken;
+            if (!limits.HasOthers)
+                _session.LastServedFirst = id;
+            limits = limits with
+            {
+                Records = limits.Records - taken.Records.Count,
+                Bytes = limits.Bytes - taken.SizeBytes,
+                HasOthers = true,
+            };
+            if (limits.Records <= 0 || limits.Bytes <= 0 || taken.IsLastAttempt)
+                return;
+        }
+    }
+
+    private (ErrorCode Error, Acquisition? Taken) AcquireFrom(SharePartition queue, AcquireLimits limits)
+    {
+        _watched.Add((queue.Offers, queue.Offers.Current));
+        _watched.Add((queue.Source.HighWatermark, queue.Source.HighWatermark.Current));
+        var rate = queue.Group.Settings.RecordsPerSecond;
+        if (rate == 0)
+            return queue.Acquire(_session.MemberId, limits);
+        var tokens = queue.Group.Rate.Take(limits.Records, rate);
+        _lacksTokens |= tokens == 0;
+        var result = tokens == 0 ? default : queue.Acquire(_session.MemberId, limits with { Records = tokens, CompletesBatch = false });
+        queue.Group.Rate.Return(tokens - (result.Taken?.Records.Count ?? 0));
+        return result;
+    }
+
+    /// <summary>Checks the access each time, because a session outlasts changes of the ACLs.</summary>
+    private (ErrorCode Error, SharePartition? Queue) Open(TopicIdPartition id)
+    {
+        var topic = TopicKey.WithId(id.TopicId);
+        if (_node.CheckAccess(_client, AclOperation.Read, topic) is { } denial)
+            return (denial.Code, null);
+        if (_node.Partitions.Find(topic, id.Partition) is null)
+            return (_node.Partitions.WhyMissing(topic, id.Partition), null);
+        var queue = _sessions.Open(_session, id);
+        _settings ??= queue?.Group.Settings;
+        return (queue is null ? ErrorCode.NotLeaderOrFollower : ErrorCode.None, queue);
+    }
+
+    private ShareOutcome OutcomeOf(TopicIdPartition id) =>
+        _outcomes.TryGetValue(id, out var known) ? known : _outcomes[id] = new ShareOutcome(id);
+}
+
+/// <summary>The part of one partition in a <see cref="ShareRound"/>.</summary>
+public sealed record ShareOutcome(TopicIdPartition Id)
+{
+    /// <summary>Why the member can fetch nothing here.</summary>
+    public ErrorCode Error { get; set; }
+
+    /// <summary>Why its acknowledgements were refused, or may not be stored.</summary>
+    public ErrorCode AcknowledgeError { get; set; }
+
+    /// <summary>The queue that has applied its acknowledgements; null without any.</summary>
+    internal SharePartition? Acknowledged { get; set; }
+
+    /// <summary>The wait until those are stored, if it began before the wait for records.</summary>
+    internal Task<ErrorCode>? StoringAcknowledgements { get; set; }
+
+    /// <summary>The queue of <see cref="Taken"/>. After a new load it is not the one that was acknowledged.</summary>
+    internal SharePartition? Source { get; set; }
+
+    /// <summary>The lock on the records for the response; null without any.</summary>
+    internal Acquisition? Taken { get; set; }
+
+    /// <summary>The batches of the acquired records, or excerpts of them.</summary>
+    public RecordData Records { get; set; } = RecordData.Empty;
+
+    /// <summary>The offsets in those batches that the member holds.</summary>
+    public List<ShareFetchResponse.AcquiredRecords> Acquired { get; set; } = [];
+}

@@ -1,0 +1,151 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// The only way by which a client takes records from a queue and acknowledges them, whatever its protocol: it has a session (KIP-932), and
+/// each of its requests is a <see cref="ShareRound"/>. A session ends with its last request or its connection. Thread-safe.
+/// </summary>
+public sealed class ShareSessions(RecordContext node, SharePartitionTable queues, MetadataCache metadata, LiveConfig config)
+{
+    public const int OpenEpoch = 0;
+    public const int CloseEpoch = -1;
+
+    /// <summary>A gateway that waits for its client shows twice in this time that it is there.</summary>
+    public static readonly TimeSpan GatewaySilenceMax = TimeSpan.FromSeconds(1);
+
+    private readonly int _sessionsMax = config.Current.GroupShareMaxShareSessions;
+
+    /// <summary>Held while a session opens or ends. The other requests of a session need no lock: they come one at a time.</summary>
+    private readonly Lock _lock = new();
+    private readonly ConcurrentDictionary<(string GroupId, string MemberId), ShareSession> _sessions = new();
+    private readonly HashSet<Connection> _watched = [];
+
+    /// <summary>Checks that the client may be a member of the group; null if it may. <see cref="Begin"/> checks it too.</summary>
+    public Fault? CheckAccess(in Client client, string? groupId) =>
+        node.Authorizer.AccessOf(client).Check(AclOperation.Read, Resource.Group(groupId ?? ""));
+
+    /// <summary>
+    /// Begins the next request of a session, or opens one. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,
+    /// SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
+    /// </summary>
+    public (ErrorCode Error, ShareRound? Round) Begin(in Client client, string? groupId, string? memberId, int epoch)
+    {
+        if (CheckAccess(client, groupId) is { } denial)
+            return (denial.Code, null);
+        var (error, session) = Advance(groupId, memberId, epoch, client.Connection);
+        return (error, session is null ? null : new ShareRound(node, this, metadata, client, session));
+    }
+
+    /// <summary>Returns the queue of the session's group on a partition; null if this node does not lead it.</summary>
+    internal SharePartition? Open(ShareSession session, TopicIdPartition id) => queues.Open(new(session.GroupId, id));
+
+    internal QueueSettings SettingsOf(ShareSession session) => QueueSettings.Of(session.GroupId, config.Current, metadata.Current);
+
+    private (ErrorCode Error, ShareSession? Session) Advance(string? groupId, string? memberId, int epoch, Connection connection)
+    {
+        if (string.IsNullOrEmpty(groupId) || string.IsNullOrEmpty(memberId))
+            return (ErrorCode.InvalidRequest, null);
+        var session = epoch == OpenEpoch ? TryOpen(groupId, memberId, connection) : _sessions.GetValueOrDefault((groupId, memberId));
+        if (session?.Connection != connection)
+            return (epoch == OpenEpoch ? ErrorCode.ShareSessionLimitReached : ErrorCode.ShareSessionNotFound, null);
+        if (epoch != CloseEpoch && epoch != session.NextEpoch)
+            return (ErrorCode.InvalidShareSessionEpoch, null);
+        session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
+        return (ErrorCode.None, session);
+    }
+
+    /// <summary>Replaces the former session of the member. Null if the broker has too many sessions.</summary>
+    private ShareSession? TryOpen(string groupId, string memberId, Connection connection)
+    {
+        lock (_lock)
+        {
+            if (_sessions.TryGetValue((groupId, memberId), out var former))
+                former.IsEnded = true;
+            else if (_sessions.Count >= _sessionsMax)
+                return null;
+            var session = _sessions[(groupId, memberId)] = new ShareSession(groupId, memberId, connection);
+            if (_watched.Add(connection))
+                WatchAsync(connection).OnFailure(failure => queues.Report("of a share session", failure));
+            return session;
+        }
+    }
+
+    /// <summary>Releases the records of the member.</summary>
+    /// <param name="mayStillWork">It has only lost its connection. Where keys are ordered, its locks then run to their end.</param>
+    internal void End(ShareSession session, bool mayStillWork)
+    {
+        lock (_lock)
+        {
+            if (session.IsEnded)
+                return;
+            session.IsEnded = true;
+            _sessions.TryRemove((session.GroupId, session.MemberId), out _);
+        }
+        if (session.Connection.IsDismissed)
+            Excuse(session);
+        foreach (var queue in queues.Of(session.GroupId).Where(queue => !mayStillWork || !queue.Group.Settings.Scan.OrdersByKey))
+            queue.ReleaseAll(session.MemberId);
+    }
+
+    /// <inheritdoc cref="SharePartition.Excuse"/>
+    internal void Excuse(ShareSession session) => queues.Of(session.GroupId).ForEach(queue => queue.Excuse(session.MemberId));
+
+    private async Task WatchAsync(Connection connection)
+    {
+        await Task.Yield();
+        var step = GatewaySilenceMax / 4;
+        using (connection.Forwarded is { IsSplit: true } ? node.Time.CreateTimer(_ => ExcuseIfSilent(connection), null, step, step) : null)
+            await connection.Closed;
+        List<ShareSession> orphans;
+        lock (_lock)
+        {
+            _watched.Remove(connection);
+            orphans = SessionsOf(connection);
+        }
+        orphans.ForEach(session => End(session, mayStillWork: true));
+    }
+
+    /// <summary>A gateway that hangs or is cut off holds up the acknowledgements of its client.</summary>
+    private void ExcuseIfSilent(Connection ofGateway)
+    {
+        try
+        {
+            if (ofGateway.Idle > GatewaySilenceMax)
+                SessionsOf(ofGateway).ForEach(Excuse);
+        }
+        catch (Exception e)
+        {
+            queues.Report("of a share session", e);
+        }
+    }
+
+    /// <summary>Sorted, because the order of hashes differs from run to run.</summary>
+    private List<ShareSession> SessionsOf(Connection connection) =>
+        [
+            .. _sessions
+                .Values.Where(session => session.Connection == connection)
+                .OrderBy(session => $"{session.GroupId} {session.MemberId}", StringComparer.Ordinal),
+        ];
+}
+
+/// <summary>The partitions that a member reads from this broker. Its connection runs one request of it at a time.</summary>
+internal sealed record ShareSession(string GroupId, string MemberId, Connection Connection)
+{
+    public SortedSet<TopicIdPartition> Partitions { get; } = [];
+
+    public int NextEpoch { get; set; }
+
+    /// <summary>The first partition that gave records to the last fetch that got any. The next fetch begins after it.</summary>
+    public TopicIdPartition? LastServedFirst { get; set; }
+
+    public bool IsEnded { get; set; }
+}

@@ -1,0 +1,64 @@
+using LogCluster.Core.Security;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Rules;
+
+namespace LogCluster.DeliveryEngine.Routing;
+
+/// <summary>
+/// A cron message repeats in the name of its producer. A log does not say who has written a record, so the leader adds that as a header
+/// before the append.
+/// </summary>
+internal static class CronAuthors
+{
+    /// <summary>Limits a batch with a cron message before compression, because the leader builds it again.</summary>
+    public const int BatchBytesMax = 16 << 20;
+
+    /// <summary>Null for a message from before this header, or from a client without a name on an open cluster.</summary>
+    public static Caller? Author(this ExchangeMessage message) => Caller.TryParse(message.Text(QueueHeaders.CronAuthor));
+
+    /// <summary>Copies a batch with the author in each cron message, in place of any that it claims. Null if it is too large.</summary>
+    public static byte[]? Sign(in RecordBatchView batch, Caller author)
+    {
+        using var signed = new RecordBatchBuilder
+        {
+            Codec = batch.Header.Codec,
+            ProducerId = batch.Header.ProducerId,
+            ProducerEpoch = batch.Header.ProducerEpoch,
+            BaseSequence = batch.Header.BaseSequence,
+            IsTransactional = batch.Header.IsTransactional,
+        };
+        using var records = new RecordReader(batch);
+        while (records.MoveNext())
+        {
+            var record = records.Current;
+            var headers = ExchangeMessages
+                .CopyOf(record, withValue: false)
+                .Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
+            if (headers.Exists(header => header.Key == QueueHeaders.Cron))
+            {
+                // A forged header keeps its place, because the last headers of a record have a meaning.
+                var claim = RecordHeader.OfText(QueueHeaders.CronAuthor, $"{author}");
+                headers = [claim, .. headers.Select(header => header.Key == claim.Key ? claim : header)];
+            }
+
+            signed.Append(record.TimestampMs, record.Key, record.Value, headers);
+            if (signed.PlainSizeBytes > BatchBytesMax)
+                return null;
+        }
+
+        return signed.Build().ToArray();
+    }
+}
+
+/// <summary>The result of checking the author of a cron message. The numbers are stored.</summary>
+internal enum CronStanding : sbyte
+{
+    Allowed = 0,
+
+    /// <summary>Its author has lost WRITE on the exchange. The message stays, and repeats again when the right is back.</summary>
+    Suspended = 1,
+
+    /// <summary>The cluster has an authorizer, but the message names no author. It repeats all the same.</summary>
+    Ownerless = 2,
+}

@@ -1,0 +1,63 @@
+using System.Collections.Immutable;
+
+namespace LogCluster.DeliveryEngine.Routing;
+
+/// <summary>
+/// The bindings of a headers exchange. One that needs any of its conditions is filed under each of them. One that needs all is filed under
+/// the rarest, and checked when a message meets that. Immutable.
+/// </summary>
+public sealed class HeaderIndex<TBinding>
+    where TBinding : notnull
+{
+    /// <summary>Every message meets it.</summary>
+    private static readonly HeaderCondition Always = new(Name: null, Value: null);
+
+    private readonly ImmutableSetsByKey<HeaderCondition, TBinding> _filed;
+    private readonly ImmutableDictionary<TBinding, HeaderCondition[]> _required;
+
+    /// <param name="order">The order in which the bindings of one condition match.</param>
+    public HeaderIndex(IComparer<TBinding> order)
+        : this(new(order), ImmutableDictionary<TBinding, HeaderCondition[]>.Empty) { }
+
+    private HeaderIndex(ImmutableSetsByKey<HeaderCondition, TBinding> filed, ImmutableDictionary<TBinding, HeaderCondition[]> required) =>
+        (_filed, _required) = (filed, required);
+
+    public HeaderIndex<TBinding> With(HeaderCondition[] conditions, bool needsAll, TBinding binding) =>
+        needsAll
+            ? new(
+                _filed.With(conditions.DefaultIfEmpty(Always).MinBy(condition => _filed[condition].Count), binding),
+                _required.Add(binding, conditions)
+            )
+            : new(conditions.Aggregate(_filed, (filed, condition) => filed.With(condition, binding)), _required);
+
+    /// <summary>Removes a binding that was added with these conditions.</summary>
+    public HeaderIndex<TBinding> Without(HeaderCondition[] conditions, TBinding binding) =>
+        new(
+            conditions.Append(Always).Aggregate(_filed, (filed, condition) => filed.Without(condition, binding)),
+            _required.Remove(binding)
+        );
+
+    /// <summary>Adds the bindings that match a message with these headers, some perhaps twice, unless the work is exceeded.</summary>
+    public void Match(IEnumerable<(string Name, string? Value)> headers, List<TBinding> matches, RoutingWork work)
+    {
+        HashSet<HeaderCondition> met = [Always];
+        foreach (var (name, value) in headers)
+            met.UnionWith([new(name, null), new(name, value)]);
+        foreach (var binding in met.SelectMany(condition => _filed[condition]))
+        {
+            var required = _required.GetValueOrDefault(binding, []);
+            if (!work.TrySpend(1))
+                return;
+            if (
+                required.All(condition =>
+                    work.TryRead((condition.Name?.Length ?? 0) + (condition.Value?.Length ?? 0)) && met.Contains(condition)
+                )
+            )
+                matches.Add(binding);
+        }
+    }
+}
+
+/// <summary>Asks that a message has a header with this value.</summary>
+/// <param name="Value">Null asks only that the header is there.</param>
+public readonly record struct HeaderCondition(string? Name, string? Value);

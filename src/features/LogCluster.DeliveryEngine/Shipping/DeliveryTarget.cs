@@ -1,0 +1,95 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Partitions;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Records.Compression;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+
+namespace LogCluster.DeliveryEngine.Shipping;
+
+/// <summary>
+/// A topic that the cluster writes to. It tells in advance which records the topic refuses, so they take no others with them.
+/// </summary>
+internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
+{
+    /// <summary>The room for the records of one batch.</summary>
+    public int BatchBytesMax =>
+        Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
+
+    /// <summary>Each partition has a leader, and enough replicas in sync.</summary>
+    public bool IsWritable =>
+        Topic.Partitions.Values.All(one =>
+            one.Leader != NodeId.None && one.InSyncReplicas.Length >= Math.Min(Settings.MinInSyncReplicas, one.Replicas.Length)
+        );
+
+    /// <summary>The topic with its settings in this image; null if it does not exist.</summary>
+    public static DeliveryTarget? Find(string name, MetadataImage image, NodeConfig config) =>
+        image.FindTopic(name) is { } topic
+            ? new(topic, TopicSettings.From(topic, image, config, NodeId.None, InstructionReader.For))
+            : null;
+
+    /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
+    /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
+    /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
+    public (OutgoingRecord Record, string? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
+    {
+        if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
+            record = record with
+            {
+                Key = Encoding.UTF8.GetBytes(spareKey),
+                Headers = [.. record.Headers, RecordHeader.OfText(QueueHeaders.DeadKeyless, "true")],
+            };
+        var refusal = RefusalOf(record);
+        if (refusal is not null || record.SizeBytesMax <= BatchBytesMax)
+            return (record, refusal);
+        return rules.Compresses && FindCodec(record) is { } codec ? (record with { Codec = codec }, null) : (record, WaitReasons.TooLarge);
+    }
+
+    /// <summary>Sets the codec of a record's batch, unless the topic has its own, or the record could outgrow the batch.</summary>
+    public OutgoingRecord Compress(OutgoingRecord record, CompressionCodec codec) =>
+        Settings.Validation.Codec is null && record.SizeBytesMax <= BatchBytesMax / 2 && CodecSupport.FindProblem(codec) is null
+            ? record with
+            {
+                Codec = codec,
+            }
+            : record;
+
+    /// <summary>The first codec with which the record fits a batch of its own. Every consumer reads gzip, but zstd finds more.</summary>
+    private CompressionCodec? FindCodec(OutgoingRecord record)
+    {
+        CompressionCodec[] codecs = Settings.Validation.Codec is { } only
+            ? [only]
+            : [CompressionCodec.None, CompressionCodec.Gzip, CompressionCodec.Zstd];
+        using var batch = new RecordBatchBuilder();
+        batch.Append(timestampMs: 0, record.Key, record.Value, record.Headers);
+        foreach (var codec in codecs.Where(codec => CodecSupport.FindProblem(codec) is null))
+        {
+            batch.Codec = codec;
+            if (batch.Build().Length - RecordBatchLayout.HeaderSizeBytes <= BatchBytesMax)
+                return codec;
+        }
+        return null;
+    }
+
+    private string? RefusalOf(OutgoingRecord record)
+    {
+        if (record.Key is null && Settings.Validation.RequiresKeys)
+            return WaitReasons.Keyless;
+        if (InstructionReader.Of(Settings) is not { } exchange)
+            return null;
+        var fault = exchange.FaultOf(
+            new()
+            {
+                Key = record.Key,
+                Headers = [.. record.Headers.Select(header => new ExchangeMessage.Header { Name = header.Key, Value = header.Value })],
+            },
+            record.SizeBytesMax
+        );
+        return fault is null ? null : $"{WaitReasons.RefusesRecord}: {fault}";
+    }
+}

@@ -1,0 +1,124 @@
+using System.Text;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Records;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Records;
+
+namespace LogCluster.DeliveryEngine.Shipping;
+
+/// <summary>Sends the batches of a shipper through a <see cref="ProduceRouter"/>. Thread-safe.</summary>
+public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, NodeReplication replication, NodeRuntime runtime)
+    : IInternalProducer
+{
+    private const int RetryPauseMs = 200;
+
+    private ProduceRouter? _writes;
+
+    /// <summary>The guards for the work that comes before a write.</summary>
+    public OwnerGuard Owners
+    {
+        get => field ?? throw NotOpen();
+        private set;
+    }
+
+    public MetadataImage Image => replication.Image;
+
+    public RunningShippers Shippers { get; } = new(runtime.Time);
+
+    /// <summary>The guards are of a later stage of the start. Call this before the first metadata arrives.</summary>
+    public void Open(Func<LeaderRouter, ProduceRouter> writesOver, OwnerGuard owners)
+    {
+        _writes = writesOver(router);
+        Owners = owners;
+    }
+
+    public async Task<long?> TryBeginAsync()
+    {
+        var id = await ids.TryNextAsync();
+        if (id is null)
+            await Task.Delay(TimeSpan.FromMilliseconds(RetryPauseMs), runtime.Time);
+        return id;
+    }
+
+    public async Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt)
+    {
+        if (Image.FindTopic(topicId) is not { } topic)
+            return ErrorCode.UnknownTopicId;
+        var writes = _writes ?? throw NotOpen();
+        // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
+        using var builder = BuilderOf(batch);
+        var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
+        return await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
+    }
+
+    private static InvalidOperationException NotOpen() => new("The node has no services for records yet.");
+
+    private RecordBatchBuilder BuilderOf(OutgoingBatch batch)
+    {
+        var builder = new RecordBatchBuilder
+        {
+            ProducerId = batch.ProducerId,
+            ProducerEpoch = 0,
+            BaseSequence = batch.Sequence,
+            Codec = batch.Records[0].Codec,
+        };
+        var wallClockMs = runtime.WallClockMs;
+        foreach (var record in batch.Records)
+            builder.Append(record.TimestampMs ?? wallClockMs, record.Key, record.Value, record.Headers);
+        return builder;
+    }
+}
+
+/// <summary>The cluster, as a <see cref="Shipper"/> sees it.</summary>
+public interface IInternalProducer
+{
+    MetadataImage Image { get; }
+
+    RunningShippers Shippers { get; }
+
+    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    Task<long?> TryBeginAsync();
+
+    /// <summary>Makes one attempt with acks=all, and returns the error of that Produce.</summary>
+    Task<ErrorCode> SendAsync(Uuid topicId, OutgoingBatch batch, SendAttempt attempt);
+}
+
+/// <summary>The circumstances of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
+/// <param name="Owner">Null sends with the rights of the node.</param>
+public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry);
+
+/// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>
+public sealed record OutgoingRecord(
+    ReadOnlyMemory<byte>? Key,
+    ReadOnlyMemory<byte>? Value,
+    IReadOnlyList<RecordHeader> Headers,
+    long? TimestampMs = null
+)
+{
+    /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
+    private const int OverheadBytes = 30;
+
+    /// <summary>The codec of the batch that begins with it. A record that fits its target only compressed travels alone.</summary>
+    public CompressionCodec Codec { get; init; }
+
+    public int SizeBytesMax =>
+        OverheadBytes
+        + (Key?.Length ?? 0)
+        + (Value?.Length ?? 0)
+        + Headers.Sum(header => (OverheadBytes / 3) + Encoding.UTF8.GetByteCount(header.Key) + (header.Value?.Length ?? 0));
+
+    /// <summary>Whether <see cref="DeliveryTarget.Fit"/> has adapted two copies of one record in the same way.</summary>
+    public bool IsFittedLike(OutgoingRecord other) => Codec == other.Codec && SizeBytesMax == other.SizeBytesMax;
+
+    public static OutgoingRecord CopyOf(in RecordView record)
+    {
+        var headers = new List<RecordHeader>();
+        foreach (var header in record.Headers)
+            headers.Add(RecordHeader.Of(header.Key, header.Value.ToArray()));
+        return new(record.Key.ToMemory(), record.Value.ToMemory(), headers);
+    }
+}

@@ -1,0 +1,69 @@
+using System.Runtime.ExceptionServices;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.DeliveryEngine.Shipping;
+
+/// <summary>
+/// Lets asynchronous work, such as a shipper, change an exchange or a queue: its steps run inside the next turn, and share the commit of
+/// that turn. Thread-safe.
+/// </summary>
+/// <param name="wake">Asks for another turn.</param>
+public sealed class TurnSteps(TimeProvider time, Action wake)
+{
+    private readonly Lock _lock = new();
+    private readonly Queue<Action> _waiting = [];
+
+    /// <summary>The number of steps whose turn is replicated.</summary>
+    private readonly OffsetMonitor _committed = new(time);
+    private long _postedCount;
+    private long _runCount;
+
+    public bool IsClosed => _committed.IsClosed;
+
+    /// <summary>The number of steps that have run.</summary>
+    public long RunCount => _runCount;
+
+    public bool IsEmpty => Volatile.Read(ref _postedCount) == _runCount;
+
+    /// <summary>Lets work run beside the turns. If it fails, so does the next turn.</summary>
+    public void Watch(Task work) => work.OnFailure(failure => Post(() => ExceptionDispatchInfo.Throw(failure)));
+
+    /// <summary>Completes when the turn that ran the step is replicated. False if it was closed first.</summary>
+    public async Task<bool> RunAndReplicateAsync(Action step) =>
+        await _committed.WaitForAsync(Post(step), Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
+
+    /// <summary>Returns the number of the step.</summary>
+    public long Post(Action step)
+    {
+        long number;
+        lock (_lock)
+        {
+            _waiting.Enqueue(step);
+            number = ++_postedCount;
+        }
+
+        wake();
+        return number;
+    }
+
+    /// <summary>Runs the waiting steps, and those that they post. False if there was none.</summary>
+    public bool RunAll()
+    {
+        var before = _runCount;
+        for (; TakeNext() is { } step; _runCount++)
+            step();
+        return _runCount > before;
+    }
+
+    /// <summary>Call it when a turn is replicated, with the <see cref="RunCount"/> at its end.</summary>
+    public void OnReplicated(long runCount) => _committed.Advance(runCount);
+
+    public void Close() => _committed.Close();
+
+    private Action? TakeNext()
+    {
+        lock (_lock)
+            return _waiting.TryDequeue(out var step) ? step : null;
+    }
+}

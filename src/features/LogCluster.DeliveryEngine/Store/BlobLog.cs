@@ -1,0 +1,150 @@
+using System.Buffers.Binary;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+
+namespace LogCluster.DeliveryEngine.Store;
+
+/// <summary>
+/// Keeps blobs of any size in the control records of a partition that this node leads. They replicate and move with it, and consumers
+/// skip them. A blob is a chain of fragments, and the offset of the last one is its address. Throws <see cref="IOException"/>.
+/// <code>
+/// offset 40: [-1 | first bytes]   offset 42: [40 | more bytes]   offset 43: [42 | last bytes]   address: 43
+/// </code>
+/// </summary>
+/// <param name="cache">The decoded pages and indexes of all stores of the node, by address.</param>
+public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCache<(BlobLog, long), object> cache, TimeProvider time)
+{
+    public const long NoAddress = -1;
+
+    /// <summary>The memory of a decoded entry beside its value.</summary>
+    private const int EntryBytes = 72;
+    private const int CompressedBytesMin = 1 << 10;
+
+    private static int FragmentBytesMax => Knob.Of(256 << 10, min: 256);
+
+    public long StartOffset => partition.Log.LogStartOffset;
+
+    public long EndOffset => partition.Log.LogEndOffset;
+
+    /// <summary>The number of records that it has appended.</summary>
+    public long AppendedCount { get; private set; }
+
+    /// <summary>Compresses the next fragments, unless they are small.</summary>
+    public CompressionCodec Codec { get; set; }
+
+    public long Append<T>(T message)
+        where T : class, IMessage<T>
+    {
+        using var writer = new WireWriter();
+        VersionPrefix.Write(writer, message, version: 0);
+        var blob = writer.WrittenSpan;
+        var address = NoAddress;
+        var room = Math.Min(FragmentBytesMax, partition.Log.Config.SegmentBytes / 2);
+        while (!blob.IsEmpty)
+        {
+            var size = Math.Min(room, blob.Length);
+            using var value = new PooledBuffer(sizeof(long) + size);
+            BinaryPrimitives.WriteInt64BigEndian(value.Span, address);
+            blob[..size].CopyTo(value.Span[sizeof(long)..]);
+            blob = blob[size..];
+            using var batch = new RecordBatchBuilder
+            {
+                IsControl = true,
+                Codec = size < CompressedBytesMin ? CompressionCodec.None : Codec,
+            };
+            var key = new ControlRecordKey(
+                message is StoreRoot && blob.IsEmpty ? ControlRecordType.StoreRoot : ControlRecordType.StoreFragment
+            );
+            batch.Append(time.WallClockMs(), key.ToArray(), new NullableBytes(value.Span));
+            address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log takes no appends");
+            AppendedCount++;
+        }
+
+        return address;
+    }
+
+    /// <summary>Reads a page or an index through the node's cache. The caller must not change the result.</summary>
+    public T ReadCached<T>(long address)
+        where T : class, IMessage<T>
+    {
+        if (cache.Find((this, address)) is T known)
+            return known;
+        var (blob, sizeBytes, _) = Read<T>(address) ?? throw new IOException($"its state at offset {address} is deleted");
+        var entryCount = (blob as StorePage)?.Entries.Count ?? (blob as StoreIndex)!.Pages.Count;
+        cache.Set((this, address), blob, sizeBytes + (EntryBytes * entryCount));
+        return blob;
+    }
+
+    /// <summary>Drops a page that is not needed again. In the cache it would survive collections, and so prolong their pauses.</summary>
+    public void Evict(long address) => cache.Remove((this, address));
+
+    /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>
+    public (T Blob, int SizeBytes, long FirstOffset)? Read<T>(long address)
+        where T : class, IMessage<T>
+    {
+        var fragments = new Stack<byte[]>();
+        var firstOffset = address;
+        for (var offset = address; offset != NoAddress; )
+        {
+            if (offset < StartOffset)
+                return null;
+            using var cursor = new LogCursor(partition.Log, offset, bytesMax: 1);
+            if (!cursor.MoveNext())
+                throw Damaged(offset);
+            if (TypeOf(cursor.View) is not (ControlRecordType.StoreFragment or ControlRecordType.StoreRoot))
+                throw Damaged(offset);
+            using var records = new RecordReader(cursor.View);
+            if (!records.MoveNext())
+                throw Damaged(offset);
+            firstOffset = offset;
+            offset = BinaryPrimitives.ReadInt64BigEndian(records.Current.Value.Span);
+            fragments.Push(records.Current.Value.Span[sizeof(long)..].ToArray());
+        }
+
+        var bytes = fragments.Aggregate((joined, next) => [.. joined, .. next]);
+        return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
+    }
+
+    /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>
+    public long FindLastRoot(long belowOffset)
+    {
+        var found = NoAddress;
+        var below = Math.Min(belowOffset, EndOffset);
+        for (var step = 4L; found == NoAddress && below > StartOffset; step *= 2)
+        {
+            var from = Math.Max(StartOffset, below - step);
+            using var cursor = new LogCursor(partition.Log, from);
+            while (cursor.NextOffset < below)
+            {
+                if (!cursor.MoveNext())
+                    throw Damaged(cursor.NextOffset);
+                if (TypeOf(cursor.View) == ControlRecordType.StoreRoot)
+                    found = cursor.Header.BaseOffset;
+            }
+
+            below = from;
+        }
+
+        return found;
+    }
+
+    private static ControlRecordType? TypeOf(in RecordBatchView batch)
+    {
+        if (!batch.Header.IsControl)
+            return null;
+        using var records = new RecordReader(batch);
+        return records.MoveNext() && ControlRecordKey.TryRead(records.Current.Key, out var key) ? key.Type : null;
+    }
+
+    private IOException Damaged(long offset)
+    {
+        if (partition.Producing.CanAppendAs(epoch))
+            partition.Faults.ReportDamage(offset);
+        return new($"its log is damaged at offset {offset}");
+    }
+}

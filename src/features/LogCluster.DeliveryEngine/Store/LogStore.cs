@@ -1,0 +1,224 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Store;
+
+/// <summary>
+/// Keeps named <see cref="SortedTree"/>s of any size inside the log of a partition (decision 0018), and commits their changes atomically.
+/// <code>
+/// log   [table] [table] [checkpoint] ...records... [root] ...records... [root] [table of a merge] [root]
+///          ^-------^------'   ^---------------------'  ^-----------------'  ^----------------------'
+/// </code>
+/// A commit appends one root: the changes since the previous root, and the owner's own state. Every few megabytes it writes the memtables
+/// as tables instead, and then a checkpoint: a root that lists all runs and has no predecessor. A new leader finds the last root, follows
+/// the chain back to the checkpoint, and replays the changes. Tables that no root lists are garbage, so a crash may come at any time.
+/// After an <see cref="IOException"/> the store must be loaded again. Not thread-safe.
+/// </summary>
+internal sealed class LogStore
+{
+    /// <summary>The memory of an entry beside its value.</summary>
+    private const int ChangeCostBytes = 100;
+
+    /// <summary>Limits the number of small roots that a new leader reads.</summary>
+    private const int RootCostBytes = 1_000;
+
+    /// <summary>A checkpoint lists all tables, so a large store writes fewer. This is about eight times an entry of that list.</summary>
+    private const long CostPerTableBytes = 300;
+
+    /// <summary>A store may always keep so much in memory, so its tables do not get tiny.</summary>
+    private const int CostBytesMin = 16 << 10;
+
+    /// <summary>The memory of an empty tree with its owner, and that of a table in its list.</summary>
+    private const long TreeBytes = 1_000;
+    private const long TableBytes = 64;
+
+    private readonly BlobLog _blobs;
+    private readonly StoreRules _rules;
+    private readonly SortedDictionary<string, SortedTree> _trees = new(StringComparer.Ordinal);
+    private readonly List<StoreRoot.Change> _changes = [];
+    private readonly SharedEntries _shared;
+
+    /// <summary>The shared tables since the last commit.</summary>
+    private readonly List<StoreRoot.Run> _adopted = [];
+
+    /// <summary>The first commit of a leader is a checkpoint.</summary>
+    private bool _hasCommitted;
+    private long _costSinceCheckpoint;
+    private int _countedChanges;
+    private long _countedBytes;
+    private bool _wantsCheckpoint;
+
+    /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
+    public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
+    {
+        _blobs = blobs;
+        _rules = rules;
+        _shared = new(blobs);
+        Address = blobs.FindLastRoot(belowOffset);
+        NeededFromOffset = blobs.StartOffset;
+        var roots = new Stack<StoreRoot>();
+        var address = Address;
+        while (address != BlobLog.NoAddress && blobs.Read<StoreRoot>(address) is var (root, sizeBytes, firstOffset))
+        {
+            roots.Push(root);
+            NeededFromOffset = firstOffset;
+            address = root.PreviousAddress;
+            _costSinceCheckpoint += address == BlobLog.NoAddress ? 0 : RootCostBytes + sizeBytes + (ChangeCostBytes * root.Changes.Count);
+        }
+
+        IsIncomplete = address != BlobLog.NoAddress;
+        foreach (var root in roots)
+        {
+            foreach (var run in root.Runs)
+            {
+                IsIncomplete |= run.Tables.RemoveAll(table => table.FirstOffset < blobs.StartOffset) > 0;
+                NeededFromOffset = run.Tables.Select(table => table.FirstOffset).Append(NeededFromOffset).Min();
+                if (root.PreviousAddress == BlobLog.NoAddress)
+                    Tree(run.Tree).Runs.Add(new(blobs, run));
+                else
+                    Tree(run.Tree).Adopt(run);
+            }
+
+            root.Changes.ForEach(change => Tree(change.Tree).Apply(change));
+            LoadedState = root.State.ToArray();
+        }
+    }
+
+    /// <summary>The owner's state in the last commit of the former leader; empty for a new store.</summary>
+    public byte[] LoadedState { get; } = [];
+
+    /// <summary>Parts of the store were deleted, as by the retention of a Kafka node that led the partition.</summary>
+    public bool IsIncomplete { get; }
+
+    /// <summary>The offset of the last root. Its changes count once the high watermark has passed it.</summary>
+    public long Address { get; private set; }
+
+    /// <summary>The last root needs no record below this offset.</summary>
+    public long NeededFromOffset { get; private set; }
+
+    public BlobLog Blobs => _blobs;
+
+    /// <summary>An upper estimate of its memory, apart from the cache.</summary>
+    public long MemoryBytes => _costSinceCheckpoint + (_trees.Count * TreeBytes) + (TableCount * TableBytes);
+
+    /// <summary>The size of the tables. One that trees share counts for each, because a rewrite copies it for each.</summary>
+    public long LiveBytes => Runs.SelectMany(run => run.Tables).Sum(table => (long)table.SizeBytes);
+
+    /// <summary>An estimate of the memory of the changes since the last commit.</summary>
+    public long UncommittedBytes
+    {
+        get
+        {
+            for (; _countedChanges < _changes.Count; _countedChanges++)
+                _countedBytes += ChangeCostBytes + (_changes[_countedChanges].Value?.Length ?? 0);
+            return _countedBytes;
+        }
+    }
+
+    /// <summary>A commit has something to do, even if the owner's state is the same.</summary>
+    public bool HasWork => _changes.Count > 0 || _countedBytes > 0 || _wantsCheckpoint || IsMerging;
+
+    public bool IsMerging => _trees.Values.Any(tree => tree.IsMerging);
+
+    private static int CheckpointBytes => Knob.Of(6 << 20, min: 1 << 10);
+
+    private int TableCount => _trees.Values.Sum(tree => tree.TableCount);
+
+    private IEnumerable<StoreRoot.Run> Runs => _trees.Values.SelectMany(tree => tree.Runs).Select(run => run.Stored);
+
+    /// <summary>The tree of this name, which is empty if it is new.</summary>
+    /// <param name="isHashed">See <see cref="SortedTree.IsHashed"/>.</param>
+    public SortedTree Tree(string name, bool isHashed = false)
+    {
+        if (!_trees.TryGetValue(name, out var tree))
+            _trees[name] = tree = new(name, _blobs, _changes, _rules);
+        tree.IsHashed |= isHashed;
+        return tree;
+    }
+
+    /// <summary>Adds an entry to several trees, but stores it once. Reads find it only after <see cref="WriteShared"/>.</summary>
+    /// <param name="trees">The same array as in the last call, if they are the same trees.</param>
+    /// <param name="key">Above all keys that these trees have ever had.</param>
+    public void PutShared(SortedTree[] trees, StoreKey key, byte[] value)
+    {
+        _shared.Add(trees, new(key, value));
+        _countedBytes += ChangeCostBytes + value.Length + (sizeof(int) * trees.Length);
+    }
+
+    public void WriteShared()
+    {
+        if (!_shared.IsEmpty)
+            _adopted.AddRange(_shared.Write());
+    }
+
+    /// <summary>Has the next commit write the memtables, unless they are too small to be worth it.</summary>
+    public void FreeMemory() => _wantsCheckpoint |= Exceeds(memoryBytesMax: 0);
+
+    /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can go on.</summary>
+    public void RewriteBelow(long offset)
+    {
+        WriteShared();
+        foreach (var tree in _trees.Values)
+        {
+            // Without the recent tombstones, the rewrite would copy entries that are deleted.
+            tree.Flush();
+            tree.RewriteBelow(offset);
+        }
+
+        _wantsCheckpoint = true;
+    }
+
+    /// <summary>Stores the changes and the owner's state, all or nothing. Each commit also takes one step of the merges.</summary>
+    /// <param name="memoryBytesMax">It writes a checkpoint when the changes since the last one take so much.</param>
+    public void Commit(byte[] state, long memoryBytesMax)
+    {
+        WriteShared();
+        foreach (var tree in _trees.Values.Where(tree => tree.IsMerging))
+            _wantsCheckpoint |= tree.StepMerge();
+        _costSinceCheckpoint += RootCostBytes + state.Length + UncommittedBytes + (ChangeCostBytes * _adopted.Count);
+        var root =
+            _wantsCheckpoint || !_hasCommitted || Exceeds(memoryBytesMax)
+                ? Checkpoint()
+                : new()
+                {
+                    PreviousAddress = Address,
+                    Changes = _changes,
+                    Runs = _adopted,
+                };
+        root.State = state;
+        Address = _blobs.Append(root);
+        Invariant.Check(NeededFromOffset <= Address);
+        _hasCommitted = true;
+        _adopted.Clear();
+        _changes.Clear();
+        _countedChanges = 0;
+        _countedBytes = 0;
+    }
+
+    private bool Exceeds(long memoryBytesMax) =>
+        _costSinceCheckpoint >= Math.Min(CheckpointBytes, Math.Max(memoryBytesMax, CostBytesMin + (TableCount * CostPerTableBytes)));
+
+    /// <summary>Writes the memtables, and returns the root that lists all runs.</summary>
+    private StoreRoot Checkpoint()
+    {
+        foreach (var tree in _trees.Values)
+            tree.Flush();
+        NeededFromOffset = Runs.SelectMany(run => run.Tables).Select(table => table.FirstOffset).Append(_blobs.EndOffset).Min();
+        _costSinceCheckpoint = 0;
+        _wantsCheckpoint = false;
+        return new() { Runs = [.. Runs] };
+    }
+}
+
+/// <summary>The rules behind the promises of a store. Only the simulator replaces them.</summary>
+public abstract class StoreRules
+{
+    /// <summary>An older run may still have the deleted entry.</summary>
+    public virtual bool MayDropTombstones(bool hasOlderRuns) => !hasOlderRuns;
+
+    /// <summary>A merge may have copied entries that are trimmed since.</summary>
+    public virtual bool TrimsMerges => true;
+
+    /// <summary>The next leader must repeat a trim, or it finds messages again that have left.</summary>
+    public virtual bool LogsTrims => true;
+}

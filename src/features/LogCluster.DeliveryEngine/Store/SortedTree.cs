@@ -1,0 +1,176 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Store;
+
+/// <summary>
+/// One sorted map of a <see cref="LogStore"/>, as a log-structured merge tree. A change ends all enumerations. Not thread-safe.
+/// <code>
+/// memtable  [b=2] [f=deleted]              newest: takes each Put and Delete, and a flush writes it as a run
+/// level 0   [a=1 b=1]  [c=1 f=1]           a read merges all rows, and the newest entry of a key wins
+/// level 1   [a=0 c=0 d=0 e=0 g=0]          oldest: the merge of RunsPerMerge neighbouring runs of level 0
+/// </code>
+/// A delete writes a tombstone, which hides the key in older runs until a merge reaches the oldest one. A trim deletes a whole prefix
+/// without tombstones: it raises the floor of every run. A merge writes one table in each commit, and reads use its inputs until it ends.
+/// </summary>
+/// <param name="changes">The changes of the store since its last commit.</param>
+internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreRules rules)
+{
+    private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
+    private readonly List<RunMerge> _merges = [];
+
+    /// <summary>Tunes the tree for look-ups by a hash in the high half of the key: it gets Bloom filters, and fewer runs.</summary>
+    public bool IsHashed { get; set; }
+
+    /// <summary>Selects the entries that have expired. Merges drop them, so reads may or may not still find them.</summary>
+    public Func<StoreEntry, bool> IsObsolete { get; set; } = _ => false;
+
+    /// <summary>The part of the tree that is in the log, oldest run first.</summary>
+    public List<SortedRun> Runs { get; } = [];
+
+    public string Name => name;
+
+    public bool IsMerging => _merges.Count > 0;
+
+    public int TableCount => Runs.Sum(run => run.Stored.Tables.Count);
+
+    /// <summary>The smallest key, which may be that of a tombstone; null without any.</summary>
+    public StoreKey? FirstKey => Runs.Select(run => run.FirstKey).Append(_memtable.Count > 0 ? _memtable.Min.Key : null).Min();
+
+    private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
+
+    public void Put(StoreKey key, ReadOnlyMemory<byte> value) => Change(key, value);
+
+    public void Delete(StoreKey key) => Change(key, value: null);
+
+    /// <summary>Deletes all keys up to this one, inclusive. Smaller keys may be added again.</summary>
+    public void TrimThrough(StoreKey key) => Change(key, value: null, isTrim: true);
+
+    /// <summary>All entries in the order of their keys. Tombstones are among them, so that a caller can limit its work.</summary>
+    public IEnumerable<StoreEntry> All() => Runs.Count == 0 ? _memtable : Range(StoreKey.Min, StoreKey.Max);
+
+    /// <summary>The entries up to this key, inclusive, for a caller that trims them next.</summary>
+    public IEnumerable<StoreEntry> Through(StoreKey key) =>
+        Runs.Count == 0 ? _memtable.TakeWhile(entry => entry.Key <= key) : Range(StoreKey.Min, key, evicts: true);
+
+    public IEnumerable<StoreEntry> WithHigh(long high) =>
+        Range(new(high, long.MinValue), new(high, long.MaxValue)).Where(entry => entry.Value is not null);
+
+    public ReadOnlyMemory<byte>? Find(StoreKey key) => Range(key, key).FirstOrDefault().Value;
+
+    /// <summary>Makes a change in memory only. A new leader replays the changes since the last checkpoint with it.</summary>
+    public void Apply(StoreRoot.Change change)
+    {
+        var entry = new StoreEntry(new(change.High, change.Low), change.Value);
+        if (change.IsTrim)
+        {
+            while (_memtable.Count > 0 && _memtable.Min.Key <= entry.Key)
+                _memtable.Remove(_memtable.Min);
+            foreach (var run in Runs.Concat(_merges.Select(merge => merge.Output).Where(_ => rules.TrimsMerges)))
+                run.TrimThrough(entry.Key);
+        }
+        else if (!_memtable.Add(entry))
+        {
+            _memtable.Remove(entry);
+            // An entry that no run has needs no tombstone. They would pile up under an id that is replaced again and again.
+            if (entry.Value is not null || Runs.Exists(run => run.Range(entry.Key, entry.Key).Any()))
+                _memtable.Add(entry);
+        }
+    }
+
+    /// <summary>Writes the memtable. Ascending keys, as of a queue or a fixed delay, extend the last run and need no merge.</summary>
+    public void Flush()
+    {
+        Runs.RemoveAll(run => run.IsEmpty && !IsInput(run));
+        _memtable.RemoveWhere(entry => entry.Value is null && rules.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
+        if (_memtable.Count > 0)
+        {
+            RunFor(_memtable.Min.Key).Append(_memtable, IsHashed);
+            _memtable.Clear();
+        }
+
+        BeginMerges();
+    }
+
+    /// <summary>Adds tables that are written already. Their keys must be new, and the floor must be the first of them.</summary>
+    public void Adopt(StoreRoot.Run run) => RunFor(new(run.FloorHigh, run.FloorLow)).Stored.Tables.AddRange(run.Tables);
+
+    private SortedRun RunFor(StoreKey firstKey)
+    {
+        if (Runs is not [.., var last] || IsInput(last) || firstKey < last.End)
+            Runs.Add(SortedRun.Create(blobs, name, level: 0));
+        return Runs[^1];
+    }
+
+    private void BeginMerges()
+    {
+        for (var first = 0; first + RunsPerMerge <= Runs.Count; first++)
+        {
+            var tier = Runs.GetRange(first, RunsPerMerge);
+            if (tier.TrueForAll(run => run.Stored.Level == tier[0].Stored.Level && !IsInput(run)))
+                _merges.Add(new(tier, SortedRun.Create(blobs, name, tier[0].Stored.Level + 1)));
+        }
+    }
+
+    /// <summary>Begins to copy the runs to the end of the log, if one reaches below the offset.</summary>
+    public void RewriteBelow(long offset)
+    {
+        if (!IsMerging && Runs.Exists(run => run.Stored.Tables is [var oldest, ..] && oldest.FirstOffset < offset))
+            _merges.Add(new([.. Runs], SortedRun.Create(blobs, name, Runs[0].Stored.Level)));
+    }
+
+    /// <summary>Writes one table of the smallest merge. True if that merge has ended.</summary>
+    public bool StepMerge()
+    {
+        var merge = _merges.MinBy(merge => merge.Output.Stored.Level)!;
+        var at = Runs.IndexOf(merge.Inputs[0]);
+        // The output takes the place of its inputs, which keeps the order of ages only if they are neighbours.
+        Invariant.Check(at >= 0 && Runs[at + merge.Inputs.Count - 1] == merge.Inputs[^1]);
+        var table = SortedRun.TakeTable(StoreEntry.Merge(NewestFirst(merge.Inputs, merge.Next, StoreKey.Max, evicts: true)));
+        if (table.Count > 0)
+        {
+            merge.Output.Append(
+                table.Where(entry => entry.Value is null ? !rules.MayDropTombstones(hasOlderRuns: at > 0) : !IsObsolete(entry)),
+                IsHashed
+            );
+            merge.Next = table[^1].Key.Next();
+            return false;
+        }
+
+        Runs.RemoveRange(at, merge.Inputs.Count);
+        Runs.Insert(at, merge.Output);
+        _merges.Remove(merge);
+        return true;
+    }
+
+    private void Change(StoreKey key, ReadOnlyMemory<byte>? value, bool isTrim = false)
+    {
+        Invariant.Check(key.Low < long.MaxValue);
+        var change = new StoreRoot.Change
+        {
+            Tree = name,
+            High = key.High,
+            Low = key.Low,
+            IsTrim = isTrim,
+            Value = value,
+        };
+        Apply(change);
+        if (!change.IsTrim || rules.LogsTrims)
+            changes.Add(change);
+    }
+
+    /// <summary>The entries and tombstones between two keys, inclusive.</summary>
+    public IEnumerable<StoreEntry> Range(StoreKey from, StoreKey to, bool evicts = false) =>
+        StoreEntry.Merge(NewestFirst(Runs, from, to, evicts).Prepend(_memtable.GetViewBetween(new(from, null), new(to, null))));
+
+    private static IEnumerable<IEnumerable<StoreEntry>> NewestFirst(IEnumerable<SortedRun> runs, StoreKey from, StoreKey to, bool evicts) =>
+        runs.Reverse().Select(run => run.Range(from, to, evicts));
+
+    private bool IsInput(SortedRun run) => _merges.Exists(merge => merge.Inputs.Contains(run));
+
+    /// <summary>A merge that is under way. Its progress is not stored, so the next leader begins it again.</summary>
+    private sealed record RunMerge(List<SortedRun> Inputs, SortedRun Output)
+    {
+        public StoreKey Next { get; set; } = StoreKey.Min;
+    }
+}

@@ -1,0 +1,200 @@
+using System.Collections.Specialized;
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Web;
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Node.Authorization;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.Rules;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+using LogCluster.StateMachines;
+
+namespace LogCluster.SchemaRegistry.Calls;
+
+/// <summary>
+/// One attempt at a call, on one state: its parameters, the rights of its caller, and the records that it decides. Used once.
+/// </summary>
+internal sealed class CallContext
+{
+    private const int SubjectLengthMax = 1_000;
+
+    private readonly ReadOnlyMemory<byte> _bodyBytes;
+    private readonly NameValueCollection _query;
+    private readonly Access _access;
+    private JsonElement? _body;
+
+    public CallContext(RegistryCall call, Access access, RegistryState state, ParsedSchemas parsed)
+    {
+        var parts = call.Target.Split('?', 2);
+        var path = Array.ConvertAll(parts[0].Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
+        (Method, Path) = (call.Method, path is ["contexts", "." or ":.:", _, ..] ? path[2..] : path);
+        (_bodyBytes, _query, _access) = (call.Body, HttpUtility.ParseQueryString(parts is [_, var query] ? query : ""), access);
+        (State, Parsed) = (state, parsed);
+    }
+
+    public string Method { get; }
+
+    public string[] Path { get; }
+
+    public RegistryState State { get; }
+
+    public ParsedSchemas Parsed { get; }
+
+    public Effort Effort { get; } = new();
+
+    public List<StateRecord> Records { get; } = [];
+
+    /// <summary>Describes those records for the audit log.</summary>
+    public string Change { get; private set; } = "";
+
+    public bool WithDeleted => Flag("deleted") || Flag("deletedOnly");
+
+    public JsonElement Body => _body ??= ReadBody();
+
+    public static RefusedCallException Unsupported(string feature) =>
+        new(RegistryError.NotPermitted, $"This registry does not support {feature}.");
+
+    public static RefusedCallException NoSubject(string subject) => new(RegistryError.SubjectNotFound, $"Subject '{subject}' not found.");
+
+    /// <summary>Removes the name of the default context, and refuses any other.</summary>
+    public static string Unqualified(string subject) =>
+        (subject is [':', '.' or '*', ':', .. var rest] ? rest : subject) is not [':', '.' or '*', ..] and var plain
+            ? plain
+            : throw Unsupported("other contexts than the default");
+
+    public string? Query(string name) => QueryAll(name).LastOrDefault();
+
+    public string[] QueryAll(string name) => _query.GetValues(name) ?? [];
+
+    public bool Flag(string name) => bool.TryParse(Query(name), out var isOn) && isOn;
+
+    /// <summary>A list, within <c>offset</c> and <c>limit</c>.</summary>
+    public JsonArray Page<T>(IEnumerable<T> items, Func<T, JsonNode> show)
+    {
+        return new([.. items.Skip(Number("offset") ?? 0).Take(Number("limit") ?? int.MaxValue).Select(show)]);
+
+        int? Number(string name) =>
+            int.TryParse(Query(name), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
+    }
+
+    public bool Sees(string subject) => May(AclOperation.Describe, subject);
+
+    /// <summary>Returns the name of a subject, if the caller has this right on its topic.</summary>
+    public string Subject(string given, AclOperation operation)
+    {
+        var subject = Unqualified(given);
+        if (subject.Length is 0 or > SubjectLengthMax || subject.Any(char.IsControl))
+            throw new RefusedCallException(RegistryError.InvalidSubject, $"The specified subject '{Excerpt.Of(subject)}' is not valid.");
+        Require(operation, Resource.Topic(SubjectNames.TopicOf(subject)));
+        return subject;
+    }
+
+    /// <summary>The same, but an alias gives way to its target, which needs the right too.</summary>
+    public string Target(string given, AclOperation operation = AclOperation.Describe) =>
+        Subject(given, operation) is var subject && State.SettingOf(RegistryRecords.Config, subject, "alias") is { } target
+            ? Subject(target, operation)
+            : subject;
+
+    public void Require(AclOperation operation, Resource resource)
+    {
+        if (_access.Check(operation, resource) is not null)
+            throw new RefusedCallException(RegistryError.Forbidden, $"This needs the right to {AclWords.Of(operation)} {resource}.");
+    }
+
+    public void RequireWritable(string subject)
+    {
+        if (State.ModeOf(subject).StartsWith("READONLY", StringComparison.Ordinal))
+            throw new RefusedCallException(
+                RegistryError.NotPermitted,
+                $"{(subject.Length == 0 ? "The registry" : $"Subject {subject}")} is in read-only mode."
+            );
+    }
+
+    public List<SubjectVersion> VersionsOf(string subject, bool withDeleted) =>
+        State.VersionsOf(subject, withDeleted) is [_, ..] versions ? versions : throw NoSubject(subject);
+
+    public SubjectVersion VersionOf(string subject, string version, bool withDeleted)
+    {
+        if (version is "latest" or "-1")
+            return VersionsOf(subject, withDeleted)[^1];
+        if (!int.TryParse(version, CultureInfo.InvariantCulture, out var number) || number < 1)
+            throw new RefusedCallException(
+                RegistryError.InvalidVersion,
+                $"The version '{Excerpt.Of(version)}' is neither a number from 1 on nor \"latest\"."
+            );
+        return VersionsOf(subject, withDeleted).Find(one => one.Version == number)
+            ?? throw new RefusedCallException(RegistryError.VersionNotFound, $"Version {number} not found.");
+    }
+
+    public Schema Parse(StoredSchema stored) => Parsed.Of(stored, State, Effort);
+
+    /// <summary>Decides a record that needs more memory.</summary>
+    public void Add(string change, StateRecord record)
+    {
+        if (State.SizeBytes + StateBuilder.MemoryOf(record.Value!.Value.Length) > Parsed.StateBytesMax)
+            throw new RefusedCallException(
+                RegistryError.NotPermitted,
+                "The memory for schemas is used up. Delete some permanently, or give the nodes more memory."
+            );
+        if (HasUsedItsShare())
+            throw new RefusedCallException(
+                RegistryError.NotPermitted,
+                "This user's subjects take more memory than is left for others. Delete some permanently."
+            );
+        Write(change, [record]);
+    }
+
+    public void Write(string change, IEnumerable<StateRecord> records)
+    {
+        Change = change;
+        Records.AddRange(records);
+    }
+
+    /// <summary>So a tenant can take half of the memory, the next one half of the rest, and only an administrator all.</summary>
+    private bool HasUsedItsShare()
+    {
+        var freeBytes = Parsed.StateBytesMax - State.SizeBytes;
+        if (State.SizeBytes <= freeBytes || _access.Allows(AclOperation.AlterConfigs, Resource.Cluster))
+            return false;
+        var ofVersions = State
+            .Subjects.Where(one => May(AclOperation.Write, one.Key))
+            .SelectMany(one => one.Value.Values)
+            .Select(one => one.ValueBytes);
+        var ofSettings = State
+            .Settings.Where(one => May(AclOperation.AlterConfigs, one.Key.Subject))
+            .Select(one => one.Value.Value.SizeBytes());
+        return ofVersions.Concat(ofSettings).Sum(StateBuilder.MemoryOf) > freeBytes;
+    }
+
+    private bool May(AclOperation operation, string subject) => _access.Allows(operation, Resource.Topic(SubjectNames.TopicOf(subject)));
+
+    private JsonElement ReadBody()
+    {
+        try
+        {
+            // The parser leaves broken Unicode to whatever reads the string later.
+            for (var reader = new Utf8JsonReader(_bodyBytes.Span); reader.Read(); )
+            {
+                if (reader.TokenType is JsonTokenType.String or JsonTokenType.PropertyName)
+                    reader.GetString();
+            }
+
+            return JsonElement.Parse(_bodyBytes.Span) is { ValueKind: JsonValueKind.Object } json
+                ? json
+                : throw new JsonException("It is another value.");
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException)
+        {
+            throw new RefusedCallException(RegistryError.BadRequest, $"The body must be an object in JSON. {e.Message}");
+        }
+    }
+}
+
+/// <summary>Ends a call with an error of the API. Nothing is written.</summary>
+internal sealed class RefusedCallException(RegistryError error, string message) : Exception(message)
+{
+    public RegistryReply Reply => RegistryReply.Failure(error, Message);
+}

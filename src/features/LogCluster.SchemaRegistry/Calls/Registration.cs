@@ -1,0 +1,213 @@
+using System.Text.Json.Nodes;
+using LogCluster.Core.Security;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.Rules;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaRegistry.Calls;
+
+/// <summary>The calls that bring a schema for a subject: to find it, to test it, and to register it.</summary>
+internal sealed class Registration
+{
+    /// <summary>Other registries must be able to read the record, and to write it again within the default of max.message.bytes.</summary>
+    private const int RecordBytesMax = 1_000_000;
+
+    private readonly CallContext _call;
+    private readonly string _subject;
+    private readonly SchemaSource _given;
+
+    public Registration(CallContext call, string subject)
+    {
+        (_call, _subject) = (call, subject);
+        if (StateBuilder.HasRules(call.Body))
+            throw CallContext.Unsupported("rules and the encryption of fields");
+        var source = SchemaSource.From(call.Body);
+        _given = source with { References = [.. source.References.Select(Pinned)] };
+    }
+
+    private RegistryState State => _call.State;
+
+    /// <summary>Only a new version must be flawless: a client must still find one that another registry has accepted.</summary>
+    private Schema Lenient => field ??= Parse(isNew: false);
+
+    public SubjectVersion LookUp() =>
+        Find(_call.VersionsOf(_subject, _call.WithDeleted))
+        ?? throw new RefusedCallException(RegistryError.SchemaNotFound, "Schema not found");
+
+    /// <param name="version">Null for those that a registration would be checked against.</param>
+    public JsonObject Test(string? version)
+    {
+        var live = State.VersionsOf(_subject);
+        var conflicts = (version, live) switch
+        {
+            (null, _) when Find(live) is not null => [],
+            (null, _) or ("latest" or "-1", []) => ConflictsWith(live, Parse(isNew: true)),
+            _ => ConflictsWith([_call.VersionOf(_subject, version, withDeleted: false)], Parse(isNew: true)),
+        };
+        var reply = new JsonObject { ["is_compatible"] = conflicts is [] };
+        if (_call.Flag("verbose"))
+            reply["messages"] = new JsonArray([.. conflicts.Select(conflict => (JsonNode)conflict)]);
+        return reply;
+    }
+
+    public SubjectVersion Register()
+    {
+        var id = _call.Body.Find("id")?.AsInt() is > 0 and int givenId ? givenId : (int?)null;
+        var number = _call.Body.Find("version")?.AsInt() is > 0 and int givenNumber ? givenNumber : (int?)null;
+        var (live, all) = (State.VersionsOf(_subject), State.VersionsOf(_subject, withDeleted: true));
+        if (Find(live.FindAll(one => (id ?? one.Schema.Id) == one.Schema.Id && (number ?? one.Version) == one.Version)) is { } known)
+            return known;
+        _call.RequireWritable(_subject);
+        if ((State.ModeOf(_subject) == "IMPORT") != (id is not null))
+            throw NotPermitted(
+                id is null
+                    ? $"Subject {_subject} is in import mode, so a schema needs its id."
+                    : $"Subject {_subject} is not in import mode."
+            );
+        var next = all is [.., var last] ? last.Version + 1 : 1;
+        if ((number ?? next) < 1 || (id is null && (number ?? next) != next))
+            throw NotPermitted("The version is not one more than the previous version.");
+        var schema = id is null ? Admit(live, all) : Import(id.Value, number ?? next);
+        var record = RegistryRecords.Register(_subject, number ?? next, schema);
+        if (record.SizeBytesMax > RecordBytesMax)
+            throw new RefusedCallException(RegistryError.SchemaTooLarge, $"The schema takes more than {RecordBytesMax} bytes.");
+        _call.Add($"registered schema {schema.Id} as version {number ?? next} of subject/{_subject}", record);
+        return new(_subject, number ?? next, schema, IsDeleted: false, IsForeign: false, Keys: [], ValueBytes: 0, UnknownFields: "");
+    }
+
+    private static RefusedCallException NotPermitted(string message) => new(RegistryError.NotPermitted, message);
+
+    private SchemaReference Pinned(SchemaReference reference)
+    {
+        var subject = _call.Subject(reference.Subject, AclOperation.Describe);
+        _call.Effort.Spend(State.Subjects.GetValueOrDefault(subject)?.Count ?? 0);
+        return new(
+            reference.Name,
+            subject,
+            reference.Version == -1 && State.VersionsOf(subject) is [.., var latest] ? latest.Version : reference.Version
+        );
+    }
+
+    private Schema Parse(bool isNew) =>
+        _given.Parse(
+            reference =>
+                State.Find(_call.Subject(reference.Subject, AclOperation.Describe), reference.Version) is { } target
+                && !(isNew && target.IsDeleted)
+                    ? target.Schema.Source
+                    : null,
+            _call.Effort,
+            isNew && State.ValidatesNew(_subject)
+        );
+
+    private SubjectVersion? Find(List<SubjectVersion> versions) =>
+        versions is []
+            ? null
+            : versions.FindLast(one => one.Schema.Source == _given)
+                ?? _call.Parsed.FindByMeaning(versions, _given, Lenient, State, _call.Effort);
+
+    private StoredSchema Admit(List<SubjectVersion> live, List<SubjectVersion> all)
+    {
+        var schema = Parse(isNew: true);
+        if (ConflictsWith(live, schema) is [_, ..] conflicts)
+            throw new RefusedCallException(
+                RegistryError.Incompatible,
+                $"Schema being registered is incompatible with an earlier schema for subject \"{_subject}\", "
+                    + $"whose level is {State.LevelOf(_subject)}. {string.Join(' ', conflicts)}"
+            );
+        var source =
+            _call.Flag("normalize") || State.Normalizes(_subject)
+                ? _given with
+                {
+                    Text = schema.NormalText,
+                    References = [.. _given.References.OrderBy(one => one.Name, StringComparer.Ordinal)],
+                }
+                : _given with
+                {
+                    Text = schema.Text,
+                };
+        if ((Find(all)?.Schema ?? WithGuid(StoredSchema.DigestOf(source)).FirstOrDefault(other => other.Source == source)) is { } known)
+            return known;
+        // An id is given only to a text that every node can read again.
+        var created =
+            State.HighestId < int.MaxValue
+                ? Create(State.HighestId + 1, source, StoredSchema.DigestOf(source))
+                : throw NotPermitted("All ids are used.");
+        source.Parse(reference => State.Find(reference.Subject, reference.Version)?.Schema.Source, new(), isNew: false);
+        return created;
+    }
+
+    /// <summary>
+    /// Keeps the text as it is, also one that our parsers refuse. Ids belong to the whole cluster, so a tenant may not choose one.
+    /// </summary>
+    private StoredSchema Import(int id, int number)
+    {
+        _call.Require(AclOperation.AlterConfigs, Resource.Cluster);
+        if (State.Find(_subject, number) is { } taken && taken.Schema.Id != id)
+            throw NotPermitted($"Version {number} of {_subject} has the id {taken.Schema.Id} already.");
+        if (_given.References.FirstOrDefault(one => State.Find(one.Subject, one.Version) is null) is { } missing)
+            throw new SchemaException($"It refers to {missing}, which does not exist.");
+        var (digest, overwrite) = (
+            StoredSchema.DigestOf(_given),
+            $"Overwrite new schema with id {id} is not permitted: that id has meant another schema."
+        );
+        if (State.UsersOf(new(id)).FirstOrDefault() is { } user)
+            return Find([user])?.Schema ?? throw NotPermitted(overwrite);
+        return State.Retired.GetValueOrDefault(id, digest) == digest
+            ? Create(id, _given, Guid.TryParse(_call.Body.Find("guid")?.AsText(), out var guid) ? guid : digest)
+            : throw NotPermitted(overwrite);
+    }
+
+    private IEnumerable<StoredSchema> WithGuid(Guid guid) => State.Guids.GetValueOrDefault(guid, []).Select(id => State.Ids[id].Schema);
+
+    /// <summary>A GUID never means two schemas either, even if two formats have one text.</summary>
+    private StoredSchema Create(int id, SchemaSource source, Guid guid)
+    {
+        while (WithGuid(guid).Any(other => other.Source != source))
+            guid = StoredSchema.DigestOf(source with { Metadata = $"{guid}{id}" });
+        return new(id, source, guid);
+    }
+
+    /// <summary>The conflicts with the newest version that has any.</summary>
+    private List<string> ConflictsWith(List<SubjectVersion> versions, Schema schema)
+    {
+        var level = State.LevelOf(_subject).Split('_');
+        List<string> found = [];
+        foreach (
+            var version in Enumerable
+                .Reverse(versions)
+                .Take(
+                    level switch
+                    {
+                        ["NONE"] => 0,
+                        [_] => 1,
+                        _ => versions.Count,
+                    }
+                )
+                .TakeWhile(_ => found is [])
+        )
+        {
+            try
+            {
+                var old = _call.Parse(version.Schema);
+                if (level[0] != "FORWARD")
+                    found.AddRange(
+                        schema
+                            .ConflictsReading(old, _call.Effort)
+                            .Select(one => $"The new schema (reader) cannot read data of version {version.Version} (writer): {one}")
+                    );
+                if (level[0] != "BACKWARD")
+                    found.AddRange(
+                        old.ConflictsReading(schema, _call.Effort)
+                            .Select(one => $"Version {version.Version} (reader) cannot read data of the new schema (writer): {one}")
+                    );
+            }
+            catch (SchemaException e)
+            {
+                found.Add($"It cannot be compared with version {version.Version}. {e.Message} The level NONE skips this check.");
+            }
+        }
+
+        return found;
+    }
+}

@@ -1,0 +1,87 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using LogCluster.Core.Security;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.Rules;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaRegistry.Calls;
+
+/// <summary>The routes of Confluent's REST API. A call only decides: its reply counts once its records are committed.</summary>
+internal static class RegistryApi
+{
+    /// <summary>Whether a success stays true, so that an older state may give it.</summary>
+    public static bool IsLasting(CallContext call) => call is { Method: "GET", Path: ["schemas", "ids" or "guids", _] };
+
+    /// <summary>It reads one stored schema, and parses none.</summary>
+    public static bool IsCheap(CallContext call) =>
+        (IsLasting(call) || call is { Method: "GET", Path: ["subjects", _, "versions", _] }) && call.Query("format") is null;
+
+    public static RegistryReply Decide(CallContext call)
+    {
+        try
+        {
+            if (call.State.HasForeignFeatures)
+                throw CallContext.Unsupported($"contexts and rules, which {RegistryCall.Topic} has. So it does not take that topic over");
+            var reads = new SchemaReads(call);
+            return (call.Method, call.Path) switch
+            {
+                ("GET", ["schemas", "ids", var id, "schema"]) => Bare(reads.ById("ids", id)),
+                ("GET", ["subjects", var subject, "versions", var version, "schema"]) => Bare(reads.Version(subject, version)),
+                _ => RegistryReply.Of(Route(call, reads)),
+            };
+        }
+        catch (RefusedCallException e)
+        {
+            return e.Reply;
+        }
+        catch (SchemaException e)
+        {
+            return RegistryReply.Failure(RegistryError.InvalidSchema, $"Invalid schema. {e.Message}");
+        }
+    }
+
+    private static RegistryReply Bare(JsonObject found) => new(200, Encoding.UTF8.GetBytes((string)found["schema"]!));
+
+    private static JsonNode Route(CallContext call, SchemaReads reads) =>
+        (call.Method, call.Path) switch
+        {
+            ("GET" or "POST", []) => new JsonObject(),
+            ("GET", ["contexts"]) => new JsonArray((JsonNode)"."),
+            ("GET", ["schemas"]) => reads.Schemas(),
+            ("GET", ["schemas", "types"]) => new JsonArray(SchemaSource.JsonFormat, SchemaSource.ProtobufFormat, SchemaSource.AvroFormat),
+            ("GET", ["schemas", ("ids" or "guids") and var kind, var id]) => reads.ById(kind, id),
+            ("GET", ["schemas", "ids", var id, "subjects"]) => reads.SubjectsOf(id),
+            ("GET", ["schemas", "ids", var id, "versions"]) => reads.VersionsOf(id),
+            ("GET", ["subjects"]) => reads.Subjects(),
+            ("GET", ["subjects", var subject, "metadata"]) => reads.WithMetadata(subject),
+            ("GET", ["subjects", var subject, "versions"]) => reads.Versions(subject),
+            ("GET", ["subjects", var subject, "versions", var version]) => reads.Version(subject, version),
+            ("GET", ["subjects", var subject, "versions", var version, "referencedby"]) => reads.Referrers(subject, version),
+            ("POST", ["subjects", var subject]) => reads.Show(new Registration(call, call.Target(subject)).LookUp()),
+            ("POST", ["subjects", var subject, "versions"]) => reads.Show(
+                new Registration(call, call.Target(subject, AclOperation.Write)).Register()
+            ),
+            ("POST", ["compatibility", "subjects", var subject, "versions", .. { Length: < 2 } version]) => new Registration(
+                call,
+                call.Target(subject)
+            ).Test(version.FirstOrDefault()),
+            ("DELETE", ["subjects", var subject]) => new Deletion(call, subject).OfSubject(),
+            ("DELETE", ["subjects", var subject, "versions", var version]) => new Deletion(call, subject).OfVersion(version),
+            ("GET" or "PUT" or "DELETE", ["config", .. { Length: < 2 } subject]) => new SettingCalls(
+                call,
+                RegistryRecords.Config,
+                subject.FirstOrDefault()
+            ).Serve(),
+            ("GET" or "PUT" or "DELETE", ["mode", .. { Length: < 2 } subject]) => new SettingCalls(
+                call,
+                RegistryRecords.Mode,
+                subject.FirstOrDefault()
+            ).Serve(),
+            (_, ["contexts", ..]) => throw CallContext.Unsupported("other contexts than the default"),
+            (_, ["exporters", ..]) => throw CallContext.Unsupported("exporters"),
+            (_, ["dek-registry", ..]) => throw CallContext.Unsupported("the encryption of fields"),
+            _ => throw new RefusedCallException(RegistryError.NotFound, "HTTP 404 Not Found"),
+        };
+}

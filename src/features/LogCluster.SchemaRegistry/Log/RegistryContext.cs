@@ -1,0 +1,41 @@
+using LogCluster.Coordinators.Groups;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
+using LogCluster.Node.Partitions;
+using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
+using LogCluster.Node.Settings;
+using LogCluster.Rules;
+
+namespace LogCluster.SchemaRegistry.Log;
+
+/// <summary>The parts of a node that its registry uses.</summary>
+/// <param name="Reads">For the fetches of the copy, which must not wait behind forwarded calls.</param>
+/// <param name="IsOnlyNode">No other node is configured, so the topic gets no more replicas than there are brokers.</param>
+public sealed record RegistryContext(
+    NodeConfig Config,
+    LiveConfig Live,
+    NodeRuntime Runtime,
+    MetadataCache Metadata,
+    PartitionTable Partitions,
+    Authorizer Authorizer,
+    ClientQuotas Quotas,
+    TopicService Topics,
+    ControllerClient Controller,
+    GroupCoordinator Groups,
+    FencingGate Gate,
+    LeaderRouter Reads,
+    LeaderRouter Calls,
+    bool IsOnlyNode
+)
+{
+    internal static TopicPartition Source => new(RegistryCall.Topic, 0);
+
+    internal TopicImage? Topic => Metadata.Current.FindTopic(RegistryCall.Topic);
+
+    internal TopicConfigs TopicSettings => new(Live.Current, Metadata.Current.ConfigsOf(ConfigResource.Topic(RegistryCall.Topic)));
+}

@@ -1,0 +1,142 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Records;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.Rules;
+using LogCluster.StateMachines;
+
+namespace LogCluster.SchemaRegistry.Log;
+
+/// <summary>
+/// Creates <c>_schemas</c>, and appends to it where this node leads. A change is decided on the whole log, and appended in the same leader
+/// epoch, so two changes never get one id. Thread-safe.
+/// </summary>
+internal sealed class SchemaWriter(RegistryContext node, SchemaCopy copy)
+{
+    /// <summary>The last version in which a missing group is no error.</summary>
+    private const short DescribeVersion = 5;
+
+    private static readonly TimeSpan CommitMax = TimeSpan.FromSeconds(4);
+
+    private readonly AsyncLock _turn = new();
+    private readonly Lock _lock = new();
+    private Task _creation = Task.CompletedTask;
+
+    /// <summary>Says why the topic is not fit for schemas; null if it is, or does not exist.</summary>
+    public string? TopicFault =>
+        node.Topic is { } topic && (topic.Partitions.Count != 1 || node.TopicSettings.HasPolicy("delete"))
+            ? $"The topic {topic.Name} must have one partition and cleanup.policy=compact, or it loses schemas."
+            : null;
+
+    /// <summary>True only if the controller says so: another node may just have created the topic, and confirmed a schema.</summary>
+    public async Task<bool> IsTopicAbsentAsync()
+    {
+        try
+        {
+            return node.Topic is null
+                && await node.Controller.CreateTopicsAsync(new() { Topics = [PlanTopic()], ValidateOnly = true })
+                    is { Topics: [{ ErrorCode: ErrorCode.None or ErrorCode.InvalidReplicationFactor }] };
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return false;
+        }
+    }
+
+    /// <summary>The metadata shows the result. Callers share one request.</summary>
+    public Task TryCreateTopicAsync()
+    {
+        lock (_lock)
+            return _creation =
+                _creation.IsCompleted && node.Topic is null ? node.Topics.TryCreateAsync(PlanTopic(), owner: null) : _creation;
+    }
+
+    /// <summary>Whether another registry runs on the topic; null if the coordinator of its group does not say.</summary>
+    public async Task<bool?> HasRivalAsync()
+    {
+        var request = new DescribeGroupsRequest { Groups = [node.Config.SchemaRegistryGroupId ?? ""] };
+        if (node.Reads.ShardOf(InternalTopic.Offsets, request.Groups[0]) is not { } shard)
+            return false;
+        return await node.Reads.CallAsync(
+            shard,
+            async () => HasMembers(await node.Groups.DescribeGroupsAsync(request, DescribeVersion)),
+            async leader =>
+            {
+                using var response = await node.Reads.SendAsync(leader, request, DescribeVersion);
+                return HasMembers(response.Body);
+            },
+            unreachable: null
+        );
+
+        static bool? HasMembers(DescribeGroupsResponse response) =>
+            response.Groups is [{ ErrorCode: ErrorCode.None } group] ? group.Members.Count > 0 : null;
+    }
+
+    /// <summary>True once the decided records are committed. After false they may still be.</summary>
+    public async Task<bool> TryCommitAsync(Func<RegistryState, IReadOnlyList<StateRecord>> decide)
+    {
+        var askedAt = node.Runtime.Time.GetTimestamp();
+        using var turn = await _turn.AcquireAsync();
+        if (
+            node.Runtime.Time.GetElapsedTime(askedAt) > CommitMax
+            || node.Partitions.Find(RegistryCall.Topic, 0) is not { IsLeader: true } partition
+        )
+            return false;
+        var (epoch, endOffset) = (partition.Leadership.Epoch, partition.Log.LogEndOffset);
+        await partition.HighWatermark.WaitForAsync(endOffset, CommitMax);
+        if (await copy.RefreshAsync() is not { } state || state.NextOffset != endOffset)
+            return false;
+        using var batch = new RecordBatchBuilder();
+        foreach (var record in decide(state))
+            batch.Append(node.Runtime.Time.WallClockMs(), record.Key, record.Value);
+        if (batch.IsEmpty)
+            return true;
+        if (partition.Log.LogEndOffset != endOffset)
+            return false;
+        try
+        {
+            if (partition.Producing.AppendAsCoordinator(batch.Build(), epoch) != endOffset)
+                return false;
+        }
+        catch (IOException)
+        {
+            // Too few replicas are in sync, or the partition has reported its disk.
+            return false;
+        }
+
+        return await partition.Producing.WaitForReplicasAsync(
+                new(ErrorCode.None, null, endOffset, endOffset + batch.RecordCount - 1, -1, -1) { LeaderEpoch = epoch },
+                CommitMax
+            ) == ErrorCode.None;
+    }
+
+    /// <summary>The controller refuses it until enough brokers are registered, so it never gets too few replicas.</summary>
+    private CreateTopicsRequest.CreatableTopic PlanTopic()
+    {
+        var replicas = Math.Min(
+            node.Config.OffsetsTopicReplicationFactor,
+            node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue
+        );
+        (string Key, string Value)[] configs =
+        [
+            ("cleanup.policy", "compact"),
+            ("flush.policy", "group"),
+            ("min.insync.replicas", replicas < 3 ? "1" : "2"),
+            ("segment.bytes", $"{64 << 20}"),
+            ("unclean.leader.election.enable", "false"),
+        ];
+        return new()
+        {
+            Name = RegistryCall.Topic,
+            NumPartitions = 1,
+            ReplicationFactor = (short)replicas,
+            Configs =
+            [
+                .. configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Key, Value = config.Value }),
+            ],
+        };
+    }
+}

@@ -1,0 +1,259 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.Metrics;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.Node.Records;
+using LogCluster.Protocol;
+using LogCluster.SchemaRegistry.Calls;
+using LogCluster.SchemaRegistry.Log;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
+using LogCluster.StateMachines;
+
+namespace LogCluster.SchemaRegistry;
+
+/// <summary>
+/// The schema registry of one broker. It decides each call on its own copy, and passes only a change on to the leader of <c>_schemas</c>,
+/// which decides again. Thread-safe.
+/// </summary>
+public sealed class RegistryService
+{
+    private const string AuditName = "schema registry";
+    private const int LanesMax = 4;
+
+    /// <summary>The most memory that one decision takes for a moment.</summary>
+    private const int LaneBytes = 64 << 20;
+
+    /// <summary>Longer than a fail-over, and shorter than the timeouts of clients.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(500);
+
+    private static readonly RegistryReply Unconfirmed = RegistryReply.Failure(
+        RegistryError.TimedOut,
+        $"The leader of {RegistryCall.Topic} has not confirmed the change. It may still take effect."
+    );
+
+    private readonly MemoryBudget _bodies = new("calls of the registry", 8L * RegistryCall.BodyBytesMax);
+    private readonly RegistryContext _node;
+    private readonly SchemaCopy _copy;
+    private readonly SchemaWriter _writer;
+    private readonly ParsedSchemas _parsed;
+    private readonly Counter<long>? _calls;
+
+    /// <summary>Each user decides in one of these, which bounds the threads and the memory of costly calls.</summary>
+    private readonly AsyncLock[] _lanes;
+
+    /// <summary>Each user has only one call in the line for its lane.</summary>
+    private readonly ConcurrentDictionary<Principal, AsyncLock> _users = new();
+
+    /// <param name="meter">Null on a node that measures nothing.</param>
+    public RegistryService(RegistryContext node, Meter? meter)
+    {
+        _node = node;
+        _lanes =
+        [
+            .. Enumerable
+                .Range(0, (int)Math.Clamp(node.Runtime.Budgets.Schemas.LimitBytes / LaneBytes, 1, LanesMax))
+                .Select(_ => new AsyncLock()),
+        ];
+        _copy = new(node);
+        _writer = new(node, _copy);
+        _parsed = new(node.Runtime.Budgets.Schemas, node.Runtime.Time);
+        _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Calls of the schema registry, by their HTTP status.");
+        _calls?.Add(0, LabelOf(200));
+        meter?.CreateObservableGauge(
+            "logcluster.registry.schemas",
+            () => (long)(_copy.Published?.Ids.Count ?? 0),
+            null,
+            "Schemas in this node's copy of the registry, as of its last call."
+        );
+    }
+
+    /// <inheritdoc cref="ISchemaGuard.RunInTurnAsync"/>
+    public async Task<T> RunInTurnAsync<T>(Principal user, Func<T> work)
+    {
+        using var ofUser = await _users.GetOrAdd(user, _ => new()).AcquireAsync();
+        using var turn = await _lanes[KeyPartitioner.PartitionOf(user.Name, _lanes.Length)].AcquireAsync();
+        await Task.Yield();
+        return work();
+    }
+
+    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _copy.UseRecent(), _parsed);
+
+    /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
+    public async Task<bool> TryRefreshAsync() => await ReadNewestAsync() is not null;
+
+    /// <summary>
+    /// Serves a call with the rights of its caller. It waits for a fail-over, and gives every expected failure as a reply.
+    /// </summary>
+    /// <param name="isForwarded">Another node takes this one for the leader, and retries by itself.</param>
+    public async Task<RegistryReply> ServeAsync(Caller caller, RegistryCall call, bool isForwarded)
+    {
+        if (call.Body.Length > RegistryCall.BodyBytesMax || call.Target.Length > RegistryCall.TargetLengthMax)
+            return RegistryReply.TooLarge;
+        var share = _bodies.ShareOf(caller.Principal);
+        if (!share.TryAcquire(call.Body.Length))
+            return RegistryReply.Busy;
+        try
+        {
+            return isForwarded ? await CommitAsync(caller, call, decided: null) : await ServePatientlyAsync(caller, call);
+        }
+        finally
+        {
+            share.Release(call.Body.Length);
+        }
+    }
+
+    private async Task<RegistryReply> ServePatientlyAsync(Caller caller, RegistryCall call)
+    {
+        await PayAsync(caller, call.Body.Length);
+        var (startedAt, reply) = (_node.Runtime.Time.GetTimestamp(), default(RegistryReply?));
+        await _node.Calls.RetryAsync(FirstPause, PauseMax, async () =>
+        {
+            reply = await TryServeAsync(caller, call) ?? reply;
+            // A second attempt to delete "latest" could delete another version.
+            return (reply is { } result && (!IsUnconfirmed(result) || call.Method == "DELETE"))
+                || _node.Runtime.Time.GetElapsedTime(startedAt) > Patience;
+        });
+        reply ??= RegistryReply.Failure(
+            RegistryError.StoreFailed,
+            _node.Topic is null
+                ? $"{RegistryCall.Topic} cannot be created. It needs as many brokers as offsets.topic.replication.factor says."
+                : $"This node cannot read {RegistryCall.Topic} from its leader."
+        );
+        _calls?.Add(1, LabelOf(reply.Value.Status));
+        return reply.Value;
+    }
+
+    /// <summary>
+    /// The records that this registry lacks, and the offset at which they fit. Throws <see cref="InvalidDataException"/> if an id has
+    /// another meaning here or the memory is too small, and <see cref="IOException"/> while the topic cannot be read.
+    /// </summary>
+    public async Task<(List<StateRecord> Records, long Offset)> FindMissingAsync(SavedSchemas saved)
+    {
+        var state = await ReadNewestAsync() ?? throw new IOException($"{RegistryCall.Topic} cannot be read");
+        var records = saved.FindMissing(state);
+        return
+            records is []
+            || state.SizeBytes + records.Sum(record => StateBuilder.MemoryOf(record.Value!.Value.Length)) <= _parsed.StateBytesMax
+            ? (records, state.NextOffset)
+            : throw new InvalidDataException("the schemas do not fit into the memory of the nodes");
+    }
+
+    /// <summary>Creates <c>_schemas</c> if it is missing. The metadata shows the result.</summary>
+    public Task TryCreateTopicAsync() => _writer.TryCreateTopicAsync();
+
+    /// <summary>Commits some of the missing records on the leader, unless the log has grown since. False after a fault.</summary>
+    public async Task<bool> TryRestoreAsync(List<StateRecord> records, long offset) =>
+        await _writer.HasRivalAsync() == false && await _writer.TryCommitAsync(state => state.NextOffset == offset ? records : []);
+
+    private static KeyValuePair<string, object?> LabelOf(int status) => new("status", $"{status}");
+
+    /// <summary>A body counts like produced bytes. The wait ends before a client would give up and repeat its call.</summary>
+    private ValueTask PayAsync(Caller caller, int bodyBytes)
+    {
+        var startedAt = _node.Runtime.Time.GetTimestamp();
+        return bodyBytes == 0
+            ? default
+            : _node.Quotas.PayAsync(new(caller, ClientId: null, AuditName), QuotaKeys.Produce, bodyBytes, () =>
+                _node.Runtime.Time.GetElapsedTime(startedAt) > Patience
+            );
+    }
+
+    private static bool IsUnconfirmed(RegistryReply reply) => reply.Body.Span.SequenceEqual(Unconfirmed.Body.Span);
+
+    private async Task<RegistryState?> ReadNewestAsync() =>
+        await _writer.IsTopicAbsentAsync() ? new StateBuilder().Build(nextOffset: 0) : await _copy.RefreshAsync();
+
+    private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
+        new(call, new(_node.Authorizer, caller, AuditName), state, _parsed);
+
+    private async Task<RegistryReply> DecideAsync(Caller caller, CallContext context) =>
+        RegistryApi.IsCheap(context)
+            ? RegistryApi.Decide(context)
+            : await RunInTurnAsync(caller.Principal, () => RegistryApi.Decide(context));
+
+    /// <summary>Null if the node cannot learn the newest state.</summary>
+    private async Task<RegistryReply?> TryServeAsync(Caller caller, RegistryCall call)
+    {
+        // So consumers go on while the topic has no leader.
+        if (
+            _copy.UseRecent() is { } recent
+            && Open(caller, call, recent) is var quick
+            && RegistryApi.IsLasting(quick)
+            && await DecideAsync(caller, quick) is { Status: 200 } found
+        )
+            return found;
+        if (_writer.TopicFault is { } fault)
+            return RegistryReply.Failure(RegistryError.StoreFailed, fault);
+        if (await ReadNewestAsync() is not { } state)
+            return null;
+        var context = Open(caller, call, state);
+        var reply = await DecideAsync(caller, context);
+        if (reply.Status != 200 || context.Records is [])
+            return reply;
+        await _writer.TryCreateTopicAsync();
+        return _node.Topic is null
+            ? null
+            : await _node.Calls.CallAsync(
+                RegistryContext.Source,
+                () => CommitAsync(caller, call, (context, reply)),
+                leader => ForwardAsync(leader, caller, call),
+                Unconfirmed
+            );
+    }
+
+    /// <param name="decided">Counts if the log has not grown since.</param>
+    private async Task<RegistryReply> CommitAsync(Caller caller, RegistryCall call, (CallContext Context, RegistryReply Reply)? decided)
+    {
+        if (await _writer.HasRivalAsync() is not { } hasRival)
+            return Unconfirmed;
+        if (hasRival)
+            return RegistryReply.Failure(
+                RegistryError.NotPermitted,
+                $"Another registry still runs: the group {_node.Config.SchemaRegistryGroupId} has members. Stop it first."
+            );
+        var (context, reply) = (decided?.Context, decided?.Reply ?? Unconfirmed);
+        var isCommitted = await _writer.TryCommitAsync(state =>
+        {
+            if (context?.State != state)
+            {
+                context = Open(caller, call, state);
+                reply = RegistryApi.Decide(context);
+            }
+
+            return reply.Status == 200 ? context.Records : [];
+        });
+        if (!isCommitted)
+            return Unconfirmed;
+        if (reply.Status == 200 && context!.Records.Count > 0)
+            _node.Authorizer.Audit.Changed(caller, AuditName, context.Change);
+        await _copy.RefreshAsync();
+        return reply;
+    }
+
+    private async Task<RegistryReply> ForwardAsync(NodeId leader, Caller caller, RegistryCall call)
+    {
+        var request = new DescribeClusterRequest
+        {
+            RegistryCall = $"{call.Method} {call.Target}",
+            RegistryBody = call.Body,
+            RegistryCaller = $"{caller}",
+        };
+        RegistryReply reply;
+        using (var response = await _node.Calls.SendAsync(leader, request, version: 0))
+            reply = new(response.Body.RegistryStatus, response.Body.RegistryJson.ToArray());
+        if (reply.Status == 200)
+            await _copy.RefreshAsync();
+        return reply.Status != 0
+            ? reply
+            : RegistryReply.Failure(
+                RegistryError.ForwardingFailed,
+                $"Broker {leader} leads {RegistryCall.Topic}, but has no {RegistryCall.ListenerKey}."
+            );
+    }
+}

@@ -1,0 +1,87 @@
+using System.Text;
+using LogCluster.Records;
+using LogCluster.SchemaRegistry.State;
+using LogCluster.SchemaFormats;
+using LogCluster.StateMachines;
+
+namespace LogCluster.SchemaRegistry;
+
+/// <summary>The registry that a backup has, and the records that bring some of its subjects into this one. Not thread-safe.</summary>
+/// <param name="isWanted">Chooses the subjects by their topics. The targets of their references come with them.</param>
+public sealed class SavedSchemas(Func<string, bool> isWanted)
+{
+    private readonly StateBuilder _builder = new();
+
+    /// <summary>Applies the next batches of the saved <c>_schemas</c>.</summary>
+    public void Add(ReadOnlySpan<byte> batches)
+    {
+        foreach (var batch in new RecordBatchEnumerator(batches))
+        {
+            using var records = new RecordReader(batch);
+            while (!batch.Header.IsControl && records.MoveNext())
+                _builder.TryApply(records.Current.Key.Span.ToArray(), records.Current.Value.ToArray());
+        }
+    }
+
+    /// <summary>
+    /// The highest id comes first, so that no registration takes a lower one meanwhile. A subject that has gone its own way gets the
+    /// versions as deleted ones: their ids are found, and its latest version stays.
+    /// </summary>
+    internal List<StateRecord> FindMissing(RegistryState present)
+    {
+        var saved = _builder.Build(nextOffset: 0);
+        var (wanted, targets) = Choose(saved);
+        var missing = new List<(int Id, StateRecord Record)>();
+        foreach (var subject in wanted.GroupBy(one => one.Subject, StringComparer.Ordinal))
+        {
+            var own = present.VersionsOf(subject.Key, withDeleted: true);
+            var hasDiverged = own.Exists(one => saved.Find(one.Subject, one.Version)?.Schema.Id != one.Schema.Id);
+            var lastNumber = own.Concat(subject).Max(one => one.Version);
+            if (
+                own is []
+                && saved.Settings.GetValueOrDefault((RegistryRecords.Config, subject.Key)) is { } level
+                && !present.Settings.ContainsKey((RegistryRecords.Config, subject.Key))
+            )
+                missing.Add((int.MaxValue, new(level.Keys[^1], Encoding.UTF8.GetBytes(level.Value.GetRawText()))));
+            foreach (var version in subject.Where(one => IsMissing(one, present, targets.Contains(one))))
+            {
+                var number = present.Find(version.Subject, version.Version) is null ? version.Version : ++lastNumber;
+                var record = RegistryRecords.Register(version.Subject, number, version.Schema);
+                if (version.IsDeleted || hasDiverged)
+                    record = RegistryRecords.SoftDelete(version with { Version = number, Keys = [record.Key!.Value.ToArray()] });
+                missing.Add((version.Schema.Id, record));
+            }
+        }
+
+        return [.. missing.OrderByDescending(one => one.Id).Select(one => one.Record)];
+    }
+
+    private (List<SubjectVersion> Wanted, HashSet<SubjectVersion> Targets) Choose(RegistryState saved)
+    {
+        var wanted = saved.AllVersions.Where(one => !one.IsForeign && isWanted(SubjectNames.TopicOf(one.Subject))).ToList();
+        var targets = new HashSet<SubjectVersion>();
+        for (var i = 0; i < wanted.Count; i++)
+            wanted.AddRange(
+                wanted[i]
+                    .Schema.Source.References.Select(one => saved.Find(one.Subject, one.Version))
+                    .OfType<SubjectVersion>()
+                    .Where(targets.Add)
+            );
+        return ([.. wanted.Distinct()], targets);
+    }
+
+    /// <param name="isTarget">A reference names its number, so it cannot get another.</param>
+    private static bool IsMissing(SubjectVersion version, RegistryState present, bool isTarget)
+    {
+        var (schema, taken) = (version.Schema, present.Find(version.Subject, version.Version));
+        if (
+            present.Ids.GetValueOrDefault(schema.Id) is { } known
+                ? known.Schema.Source != schema.Source
+                : present.Retired.GetValueOrDefault(schema.Id, schema.Digest) != schema.Digest
+        )
+            throw new InvalidDataException($"the id {schema.Id} of {version.Subject} means another schema in this cluster");
+        if (isTarget && taken is not null && taken.Schema.Id != schema.Id)
+            throw new InvalidDataException($"version {version.Version} of {version.Subject} is another schema in this cluster");
+        return isTarget ? taken is null : present.UsersOf(new(schema.Id)).All(user => user.Subject != version.Subject);
+    }
+}

@@ -1,0 +1,78 @@
+using System.IO.Hashing;
+using System.Runtime.InteropServices;
+using LogCluster.Core.Buffers;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaRegistry.State;
+
+/// <summary>Parses stored schemas when they are needed, and keeps the recent ones in a quarter of the budget. Thread-safe.</summary>
+internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
+{
+    /// <summary>A call pays only a part for stored schemas, so that it can search or check hundreds of large versions.</summary>
+    private const int Discount = 8;
+
+    private readonly BudgetedCache<StoredSchema, Schema> _cache = new(budget, budget.LimitBytes / 4, time);
+
+    /// <summary>The rest of the budget, for the state.</summary>
+    public long StateBytesMax => budget.LimitBytes - _cache.LimitBytes;
+
+    /// <summary>Throws <see cref="SchemaException"/>.</summary>
+    public Schema Of(StoredSchema stored, RegistryState state, Effort effort)
+    {
+        if (_cache.Find(stored) is { } known)
+            return known;
+        var own = new Effort();
+        try
+        {
+            var schema = stored.Source.Parse(
+                reference => state.Find(reference.Subject, reference.Version)?.Schema.Source,
+                own,
+                isNew: false
+            );
+            // We estimate its memory from the work of parsing it: two bytes for each step.
+            if (2 * own.StepsSpent < _cache.LimitBytes)
+                _cache.Set(stored, schema, sizeBytes: 2 * own.StepsSpent);
+            return schema;
+        }
+        finally
+        {
+            effort.Spend(own.StepsSpent / Discount);
+        }
+    }
+
+    /// <summary>The last of these versions that means the same as a schema; null if there is none.</summary>
+    public SubjectVersion? FindByMeaning(
+        List<SubjectVersion> versions,
+        SchemaSource source,
+        Schema schema,
+        RegistryState state,
+        Effort effort
+    )
+    {
+        var (hash, references) = (HashOf(schema), source.References.ToHashSet());
+        return versions.FindLast(version =>
+            version.Schema.Source is var other
+            && other.Format == source.Format
+            && (source.Metadata ?? other.Metadata) == other.Metadata
+            && (references.SetEquals(other.References) || source is { Format: SchemaSource.AvroFormat, References: [] })
+            && HasMeaning(version.Schema)
+        );
+
+        bool HasMeaning(StoredSchema stored)
+        {
+            try
+            {
+                stored.MeaningHash ??= HashOf(Of(stored, state, effort));
+                return stored.MeaningHash == hash && Of(stored, state, effort).Meaning == schema.Meaning;
+            }
+            catch (SchemaException e) when (e is not TooCostlyException)
+            {
+                // Only its text finds a schema of another registry that our parser refuses.
+                return false;
+            }
+        }
+    }
+
+    private static string HashOf(Schema schema) => $"{XxHash3.HashToUInt64(MemoryMarshal.AsBytes(schema.Meaning.AsSpan())):x}";
+}

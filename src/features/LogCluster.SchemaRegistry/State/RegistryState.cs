@@ -1,0 +1,112 @@
+using System.Buffers.Binary;
+using System.Collections.Immutable;
+using System.Text;
+using System.Text.Json;
+using LogCluster.SchemaFormats;
+using LogCluster.SchemaFormats.Common;
+using Org.BouncyCastle.Crypto.Digests;
+
+namespace LogCluster.SchemaRegistry.State;
+
+/// <summary>The content of <c>_schemas</c> below an offset. Immutable, so a call decides on it without a lock.</summary>
+/// <param name="Guids">The ids by their GUIDs, and by the digests of their content.</param>
+/// <param name="Settings">The records CONFIG and MODE, by that type and their subject, which is empty for the whole registry.</param>
+/// <param name="Retired">The digests of the ids that were deleted permanently.</param>
+/// <param name="HasForeignFeatures">Another registry has stored contexts or rules.</param>
+internal sealed record RegistryState(
+    ImmutableSortedDictionary<string, ImmutableSortedDictionary<int, SubjectVersion>> Subjects,
+    ImmutableDictionary<int, SchemaUses> Ids,
+    ImmutableDictionary<Guid, int[]> Guids,
+    ImmutableDictionary<(string Type, string Subject), StoredSetting> Settings,
+    ImmutableDictionary<int, Guid> Retired,
+    int HighestId,
+    bool HasForeignFeatures,
+    long SizeBytes,
+    long NextOffset
+)
+{
+    public IEnumerable<SubjectVersion> AllVersions => Subjects.Values.SelectMany(versions => versions.Values);
+
+    /// <summary>The oldest comes first.</summary>
+    public List<SubjectVersion> VersionsOf(string subject, bool withDeleted = false) =>
+        [.. Subjects.GetValueOrDefault(subject)?.Values.Where(version => withDeleted || !version.IsDeleted) ?? []];
+
+    public SubjectVersion? Find(string subject, int version) => Subjects.GetValueOrDefault(subject)?.GetValueOrDefault(version);
+
+    /// <summary>The versions that have this schema, also deleted ones.</summary>
+    public IEnumerable<SubjectVersion> UsersOf(SchemaTag tag) =>
+        (tag.Guid is { } guid ? Guids.GetValueOrDefault(guid, []).Where(id => Ids[id].Schema.Guid == guid) : [tag.Id])
+            .SelectMany(id => Ids.GetValueOrDefault(id)?.Users ?? [])
+            .Select(user => Find(user.Subject, user.Version)!);
+
+    public IEnumerable<SubjectVersion> ReferrersOf(string subject, int? version) =>
+        AllVersions.Where(other =>
+            other.Schema.Source.References.Any(one => one.Subject == subject && (version ?? one.Version) == one.Version)
+        );
+
+    /// <summary>A field of a subject's own CONFIG or MODE, as text.</summary>
+    public string? SettingOf(string type, string subject, string name) =>
+        Settings.GetValueOrDefault((type, subject))?.Value.Find(name)?.ToString() is { Length: > 0 } text ? text : null;
+
+    public string LevelOf(string subject) => InForce(RegistryRecords.Config, subject, "compatibilityLevel") ?? "BACKWARD";
+
+    public bool Normalizes(string subject) => InForce(RegistryRecords.Config, subject, "normalize") == bool.TrueString;
+
+    public bool ValidatesNew(string subject) => InForce(RegistryRecords.Config, subject, "validateNewSchemas") != bool.FalseString;
+
+    public string ModeOf(string subject) =>
+        SettingOf(RegistryRecords.Mode, "", "mode") is "READONLY_OVERRIDE" and var all
+            ? all
+            : InForce(RegistryRecords.Mode, subject, "mode") ?? "READWRITE";
+
+    private string? InForce(string type, string subject, string name) => SettingOf(type, subject, name) ?? SettingOf(type, "", name);
+}
+
+/// <summary>A schema with its id, which all its versions share. Thread-safe.</summary>
+internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid)
+{
+    public int Id => id;
+
+    public SchemaSource Source => source;
+
+    public Guid Digest { get; } = DigestOf(source);
+
+    public Guid Guid => storedGuid ?? Digest;
+
+    /// <summary>A hash of its meaning, once a search has needed it. So the next search parses only the version that it finds.</summary>
+    public string? MeaningHash { get; set; }
+
+    /// <summary>MD5, which has the size of a GUID. It only finds candidates, so a collision does no harm.</summary>
+    public static Guid DigestOf(SchemaSource source)
+    {
+        var md5 = new MD5Digest();
+        Span<byte> bytes = stackalloc byte[16];
+        md5.BlockUpdate(Encoding.UTF8.GetBytes(source.Text));
+        foreach (var reference in source.References)
+        {
+            BinaryPrimitives.WriteInt32BigEndian(bytes, reference.Version);
+            md5.BlockUpdate([.. Encoding.UTF8.GetBytes(reference.Name + reference.Subject), .. bytes[..4]]);
+        }
+
+        md5.BlockUpdate(Encoding.UTF8.GetBytes(source.Metadata ?? ""));
+        md5.DoFinal(bytes);
+        return new(bytes, bigEndian: true);
+    }
+}
+
+internal sealed record SchemaUses(StoredSchema Schema, ImmutableList<(string Subject, int Version)> Users);
+
+/// <param name="Keys">Each spelling of its key in the log. Compaction compares bytes, so each needs its own tombstone.</param>
+/// <param name="UnknownFields">The fields of its record that only other registries know, as members of JSON.</param>
+internal sealed record SubjectVersion(
+    string Subject,
+    int Version,
+    StoredSchema Schema,
+    bool IsDeleted,
+    bool IsForeign,
+    byte[][] Keys,
+    int ValueBytes,
+    string UnknownFields
+);
+
+internal sealed record StoredSetting(JsonElement Value, bool IsForeign, byte[][] Keys);

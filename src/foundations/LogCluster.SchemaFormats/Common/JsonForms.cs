@@ -1,0 +1,110 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using LogCluster.Core;
+
+namespace LogCluster.SchemaFormats.Common;
+
+/// <summary>Reads and writes JSON in the same way for all formats.</summary>
+public static class JsonForms
+{
+    private const int DepthMax = 200;
+
+    public static JsonElement Parse(ReadOnlySpan<byte> json) => JsonElement.Parse(json, new() { MaxDepth = DepthMax });
+
+    /// <summary>Java's parser for Avro allows comments, so files have them.</summary>
+    public static JsonElement ParseSchema(string text) =>
+        JsonElement.Parse(text, new() { MaxDepth = DepthMax, CommentHandling = JsonCommentHandling.Skip });
+
+    public static byte[] Write(Action<Utf8JsonWriter> write)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        using (var json = new Utf8JsonWriter(output, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
+            write(json);
+        return output.WrittenSpan.ToArray();
+    }
+
+    public static string TextOf(Action<Utf8JsonWriter> write) => Encoding.UTF8.GetString(Write(write));
+
+    public static JsonElement? Find(this JsonElement parent, string name) =>
+        parent.ValueKind == JsonValueKind.Object && parent.TryGetProperty(name, out var found) ? found : null;
+
+    public static string? AsText(this JsonElement value) => value.ValueKind == JsonValueKind.String ? value.GetString() : null;
+
+    public static int? AsInt(this JsonElement value) =>
+        value.ValueKind == JsonValueKind.Number && value.TryGetInt32(out var number) ? number : null;
+
+    public static int SizeBytes(this JsonElement value) => System.Runtime.InteropServices.JsonMarshal.GetRawUtf8Value(value).Length;
+
+    public static string Shown(this JsonElement value) => Excerpt.Of(value.GetRawText());
+
+    /// <summary>The members of an object. Of two with one name, the last counts.</summary>
+    public static Dictionary<string, JsonElement> Members(this JsonElement value)
+    {
+        var members = new Dictionary<string, JsonElement>(StringComparer.Ordinal);
+        foreach (var member in value.EnumerateObject())
+            members[member.Name] = member.Value;
+        return members;
+    }
+
+    /// <summary>A text that is the same for equal values, such as 1 and 1.0.</summary>
+    public static string Identity(this JsonElement value) => TextOf(json => WriteSorted(json, value, unifiesNumbers: true));
+
+    public static void WriteSorted(Utf8JsonWriter json, JsonElement value, bool unifiesNumbers = false)
+    {
+        switch (value.ValueKind)
+        {
+            case JsonValueKind.Object:
+                json.WriteStartObject();
+                foreach (var (name, member) in value.Members().OrderBy(member => member.Key, StringComparer.Ordinal))
+                {
+                    json.WritePropertyName(name);
+                    WriteSorted(json, member, unifiesNumbers);
+                }
+
+                json.WriteEndObject();
+                break;
+            case JsonValueKind.Array:
+                json.WriteStartArray();
+                foreach (var item in value.EnumerateArray())
+                    WriteSorted(json, item, unifiesNumbers);
+                json.WriteEndArray();
+                break;
+            case JsonValueKind.Number when unifiesNumbers && value.TryGetDecimal(out var number):
+                json.WriteRawValue(number.ToString("G29", CultureInfo.InvariantCulture));
+                break;
+            default:
+                value.WriteTo(json);
+                break;
+        }
+    }
+
+    /// <summary>JSON has no numbers for NaN and the infinities, so they become strings.</summary>
+    public static void WriteReal(this Utf8JsonWriter json, double value, bool isSingle)
+    {
+        if (!double.IsFinite(value))
+            json.WriteStringValue(value.ToString(CultureInfo.InvariantCulture));
+        else if (isSingle)
+            json.WriteNumberValue((float)value);
+        else
+            json.WriteNumberValue(value);
+    }
+
+    public static double? AsReal(this JsonElement value) =>
+        value.ValueKind == JsonValueKind.Number || value.AsText() is "NaN" or "Infinity" or "-Infinity"
+            ? double.Parse(value.ToString(), CultureInfo.InvariantCulture)
+            : null;
+
+    /// <summary>The time so many ticks after 1970; null outside of the years 1 to 9999.</summary>
+    public static DateTime? TimeOf(Int128 ticks) =>
+        ticks + DateTime.UnixEpoch.Ticks is var all && all >= 0 && all <= DateTime.MaxValue.Ticks ? new((long)all, DateTimeKind.Utc) : null;
+
+    /// <summary>Reads a time of ISO 8601 as ticks after 1970. One without a zone is in UTC.</summary>
+    public static long? AsTicks(this JsonElement value) =>
+        value.AsText() is [_, _, _, _, '-', ..] text
+        && DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+            ? time.UtcTicks - DateTime.UnixEpoch.Ticks
+            : null;
+}

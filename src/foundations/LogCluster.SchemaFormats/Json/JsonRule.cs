@@ -1,0 +1,107 @@
+using System.Text.Json;
+
+namespace LogCluster.SchemaFormats.Json;
+
+/// <summary>
+/// A schema or subschema of JSON Schema, with the keywords of draft 2020-12 whatever its own draft is. It has no annotations. References
+/// may form circles. Only the parser changes it.
+/// </summary>
+internal sealed class JsonRule
+{
+    private static readonly OrderedDictionary<string, JsonRule> NoParts = new(StringComparer.Ordinal);
+
+    public static JsonRule Anything { get; } = new();
+
+    public JsonKinds Kinds { get; set; } = JsonKinds.All;
+
+    /// <summary>The values of <c>enum</c> or <c>const</c> by their identities; null without both.</summary>
+    public Dictionary<string, JsonElement>? Values { get; set; }
+
+    /// <summary>The keywords whose value is a number.</summary>
+    public Dictionary<string, double> Numbers { get; } = new(StringComparer.Ordinal);
+
+    public HashSet<string> Required { get; } = new(StringComparer.Ordinal);
+
+    public string? Pattern { get; set; }
+
+    public bool HasUniqueItems { get; set; }
+
+    /// <summary>The keywords that hold subschemas: one with an empty name, a list by positions, or several by their names.</summary>
+    public Dictionary<string, OrderedDictionary<string, JsonRule>> Parts { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The subschemas that must all hold for the same value.</summary>
+    public IEnumerable<JsonRule> Conjuncts => this["$ref"].Values.Concat(this["allOf"].Values);
+
+    public bool IsAnything =>
+        this
+            is {
+                Kinds: JsonKinds.All,
+                Values: null,
+                Numbers.Count: 0,
+                Required.Count: 0,
+                Pattern: null,
+                HasUniqueItems: false,
+                Parts.Count: 0
+            };
+
+    public OrderedDictionary<string, JsonRule> this[string keyword] => Parts.GetValueOrDefault(keyword, NoParts);
+
+    public static JsonKinds KindOf(JsonElement value) =>
+        value.ValueKind switch
+        {
+            JsonValueKind.Null => JsonKinds.Null,
+            JsonValueKind.String => JsonKinds.String,
+            JsonValueKind.Array => JsonKinds.Array,
+            JsonValueKind.Object => JsonKinds.Object,
+            JsonValueKind.Number => double.IsInteger(value.GetDouble()) ? JsonKinds.Integer : JsonKinds.Fraction,
+            _ => JsonKinds.Boolean,
+        };
+
+    public static string WordsOf(JsonKinds kinds) => kinds.ToString().ToLowerInvariant().Replace(",", " or", StringComparison.Ordinal);
+
+    public JsonRule? One(string keyword) => this[keyword].TryGetValue("", out var part) ? part : null;
+
+    public JsonRule? ItemAt(int index) => index < this["prefixItems"].Count ? this["prefixItems"].GetAt(index).Value : One("items");
+
+    public void Add(string keyword, string name, JsonRule part)
+    {
+        if (!Parts.TryGetValue(keyword, out var parts))
+            Parts[keyword] = parts = new(StringComparer.Ordinal);
+        parts[name] = part;
+    }
+}
+
+[Flags]
+internal enum JsonKinds
+{
+    None = 0,
+    Null = 1,
+    Boolean = 2,
+    Integer = 4,
+    Fraction = 8,
+    Number = Integer | Fraction,
+    String = 16,
+    Array = 32,
+    Object = 64,
+    All = Null | Boolean | Number | String | Array | Object,
+}
+
+/// <summary>A keyword that limits a number, or the size of a value.</summary>
+internal sealed record JsonBound(string Keyword, JsonKinds Kinds, bool IsUpper, bool IsExclusive = false)
+{
+    public static JsonBound[] All { get; } =
+    [
+        new("minimum", JsonKinds.Number, IsUpper: false),
+        new("maximum", JsonKinds.Number, IsUpper: true),
+        new("exclusiveMinimum", JsonKinds.Number, IsUpper: false, IsExclusive: true),
+        new("exclusiveMaximum", JsonKinds.Number, IsUpper: true, IsExclusive: true),
+        new("minLength", JsonKinds.String, IsUpper: false),
+        new("maxLength", JsonKinds.String, IsUpper: true),
+        new("minItems", JsonKinds.Array, IsUpper: false),
+        new("maxItems", JsonKinds.Array, IsUpper: true),
+        new("minProperties", JsonKinds.Object, IsUpper: false),
+        new("maxProperties", JsonKinds.Object, IsUpper: true),
+    ];
+
+    public bool Allows(double measure, double limit) => measure == limit ? !IsExclusive : (measure < limit) == IsUpper;
+}

@@ -1,0 +1,47 @@
+using System.Buffers;
+using System.Text.Json;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaFormats.Json;
+
+/// <summary>A schema of JSON Schema. Its payload is JSON already, so a record that breaks the schema can still be read.</summary>
+internal sealed class JsonSchema : Schema
+{
+    /// <summary>The index of a parsed document takes up to so many bytes for each of its own.</summary>
+    private const long StepsPerByte = 12;
+
+    private readonly JsonRule _root;
+
+    public JsonSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    {
+        var document = JsonForms.ParseSchema(text);
+        _root = new JsonRuleParser(effort, isNew).Parse(document, imports);
+        Text = JsonForms.TextOf(document.WriteTo);
+        NormalText = JsonForms.TextOf(json => JsonForms.WriteSorted(json, document));
+    }
+
+    public override string Text { get; }
+
+    public override string NormalText { get; }
+
+    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) =>
+        Guard(() => Checked(ParsePaid(ByteCursor.AsUtf8(payload), effort), effort));
+
+    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+        new JsonInclusion(effort).Compare(_root, [((JsonSchema)writer)._root], "$") is { } conflict ? [conflict] : [];
+
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort) =>
+        ParsePaid(payload.Span, effort).WriteTo(json);
+
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort) =>
+        output.Write(JsonForms.Write(Checked(value, effort).WriteTo));
+
+    private static JsonElement ParsePaid(ReadOnlySpan<byte> payload, Effort effort)
+    {
+        effort.Spend(StepsPerByte * payload.Length);
+        return JsonForms.Parse(payload);
+    }
+
+    private JsonElement Checked(JsonElement value, Effort effort) =>
+        new JsonValidator(effort).FaultOf(_root, value) is { } fault ? throw new SchemaException($"${fault}.") : value;
+}

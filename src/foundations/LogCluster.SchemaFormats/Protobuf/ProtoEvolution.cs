@@ -1,0 +1,90 @@
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaFormats.Protobuf;
+
+/// <summary>
+/// The rules of "Updating a message type" in Protobuf's guide. Names of messages count too, because deserializers find their classes by
+/// them. Used once.
+/// </summary>
+internal sealed class ProtoEvolution(Effort effort)
+{
+    private const string NewNumber = "Keep the field as it is, or use a new number";
+
+    private readonly HashSet<ProtoMessage> _compared = [];
+    private readonly List<Conflict> _conflicts = [];
+
+    public List<Conflict> ConflictsOf(Dictionary<string, ProtoMessage> reader, IEnumerable<ProtoMessage> writer)
+    {
+        foreach (var written in writer.Where(message => !message.IsMapEntry))
+        {
+            if (reader.TryGetValue(written.Name, out var read))
+                Compare(read, written);
+            else
+                Add($"{written}", "the reader lacks this message", "Keep the package, and each message with its name");
+        }
+
+        return _conflicts;
+    }
+
+    /// <summary>Types of one family have the same encoding.</summary>
+    private static ProtoKind FamilyOf(ProtoKind kind) =>
+        kind switch
+        {
+            ProtoKind.Int32 or ProtoKind.Uint32 or ProtoKind.Uint64 or ProtoKind.Bool or ProtoKind.Enum => ProtoKind.Int64,
+            ProtoKind.Sint32 => ProtoKind.Sint64,
+            ProtoKind.Sfixed32 => ProtoKind.Fixed32,
+            ProtoKind.Sfixed64 => ProtoKind.Fixed64,
+            _ => kind,
+        };
+
+    private void Compare(ProtoMessage reader, ProtoMessage writer)
+    {
+        using var level = effort.Descend();
+        if (!_compared.Add(writer))
+            return;
+        effort.Spend((Effort.PartSteps + (long)reader.Name.Length) * (reader.Fields.Count + writer.Fields.Count));
+        foreach (var field in reader.Fields.Values)
+        {
+            var (written, place) = (writer.Fields.GetValueOrDefault(field.Number), $"{reader}.{field.Name}");
+            if (field.IsRequired && written?.IsRequired != true)
+                Add(place, "the reader requires this field, and the writer may leave it out", "Add or remove only optional fields");
+            if (written is not null)
+                Compare(field, written, place);
+        }
+
+        foreach (var lost in writer.Fields.Values.Where(field => field.Oneof is not null && !reader.Fields.ContainsKey(field.Number)))
+            Add($"{writer}.{lost.Name}", "the reader lacks this field of a oneof, and would see no choice", "Keep the fields of a oneof");
+        foreach (
+            var oneof in reader
+                .Fields.Values.Where(field => field.Oneof is not null && writer.Fields.ContainsKey(field.Number))
+                .GroupBy(field => field.Oneof)
+        )
+        {
+            if (oneof.DistinctBy(field => writer.Fields[field.Number].Oneof ?? -field.Number).ToList() is [var first, var second, ..])
+                Add(
+                    $"{reader}.{second.Name}",
+                    $"the writer may also set {first.Name}, and the reader's oneof keeps only one of them",
+                    "Move at most one field into a oneof, and only into a new one"
+                );
+        }
+    }
+
+    private void Compare(ProtoField reader, ProtoField writer, string place)
+    {
+        // Not the other way: a reader refuses a string that is not UTF-8.
+        var isSameEncoding =
+            FamilyOf(reader.Kind) == FamilyOf(writer.Kind) || (writer.Kind, reader.Kind) is (ProtoKind.String, ProtoKind.Bytes);
+        if (!isSameEncoding || (reader.Message?.Name != writer.Message?.Name && !(reader.IsMap && writer.IsMap)))
+            Add(place, $"the writer's {writer.TypeText} cannot be read as {reader.TypeText}", NewNumber);
+        else if (writer is { IsRepeated: true, IsNumeric: true } && !reader.IsRepeated)
+            Add(place, "the writer has a list of numbers, and the reader only one", NewNumber);
+        else if (reader.Message is { } message)
+            Compare(message, writer.Message!);
+    }
+
+    private void Add(string place, string problem, string remedy)
+    {
+        if (_conflicts.Count < Conflict.CountMax)
+            _conflicts.Add(new(place, problem, remedy));
+    }
+}

@@ -1,0 +1,329 @@
+using Google.Protobuf;
+using Google.Protobuf.Collections;
+using Google.Protobuf.Reflection;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaFormats.Protobuf;
+
+/// <summary>
+/// Reads a .proto file of proto2, proto3 or edition 2023 into a descriptor, with its names and options not yet resolved. Used once.
+/// </summary>
+internal sealed class ProtoParser(string text, Effort effort)
+{
+    public const int FieldNumberMax = (1 << 29) - 1;
+
+    /// <summary>As in protoc.</summary>
+    private const int NestingMax = 32;
+
+    private static readonly Dictionary<string, ProtoKind> Scalars = Enum.GetValues<ProtoKind>()
+        .Except([ProtoKind.Message, ProtoKind.Enum])
+        .ToDictionary(ProtoField.WordOf, StringComparer.Ordinal);
+
+    private readonly ProtoTokens _tokens = new(text, effort);
+    private readonly FileDescriptorProto _file = new();
+
+    /// <summary>The names of the open messages, each after a dot.</summary>
+    private string _scope = "";
+
+    public List<(IMessage Target, string Scope, ProtoOption Option)> Options { get; } = [];
+
+    public static string CamelCase(string name) =>
+        string.Concat(
+            name.Split('_').Select((word, at) => at == 0 || word.Length == 0 ? word : char.ToUpperInvariant(word[0]) + word[1..])
+        );
+
+    public FileDescriptorProto Parse()
+    {
+        while (_tokens.Next.Length > 0)
+        {
+            if (_tokens.Next is "syntax" or "edition")
+                ReadSyntax();
+            else if (_tokens.Skip("package"))
+                _file.Package = Ended(_tokens.ReadDottedName());
+            else if (_tokens.Skip("import"))
+                ReadImport();
+            else if (_tokens.Skip("option"))
+                Options.Add((_file.Options ??= new(), _scope, Ended(ProtoOption.Read(_tokens, effort))));
+            else if (_tokens.Skip("message"))
+                _file.MessageType.Add(ReadMessage(_tokens.ReadName()));
+            else if (_tokens.Skip("enum"))
+                _file.EnumType.Add(ReadEnum());
+            else if (_tokens.Skip("service"))
+                _file.Service.Add(ReadService());
+            else if (_tokens.Skip("extend"))
+                ReadExtensions(_file.Extension, _file.MessageType);
+            else if (!_tokens.Skip(";"))
+                throw _tokens.Fault("a message, an enum or another declaration");
+        }
+
+        return _file;
+    }
+
+    private T Ended<T>(T statement)
+    {
+        _tokens.Expect(";");
+        return statement;
+    }
+
+    private void ReadSyntax()
+    {
+        var word = _tokens.ReadName();
+        _tokens.Expect("=");
+        switch (word, Ended(_tokens.ReadText()))
+        {
+            case ("syntax", "proto2"):
+                break;
+            case ("syntax", "proto3"):
+                _file.Syntax = "proto3";
+                break;
+            case ("edition", "2023"):
+                (_file.Syntax, _file.Edition) = ("editions", Edition._2023);
+                break;
+            default:
+                throw new SchemaException("Only proto2, proto3 and edition 2023 are supported.");
+        }
+    }
+
+    private void ReadImport()
+    {
+        if (_tokens.Skip("public"))
+            _file.PublicDependency.Add(_file.Dependency.Count);
+        else
+            _tokens.Skip("weak");
+        _file.Dependency.Add(Ended(_tokens.ReadText()));
+    }
+
+    private void ReadBlock(Func<IMessage> options, Action readStatement)
+    {
+        _tokens.Expect("{");
+        while (!_tokens.Skip("}"))
+        {
+            if (_tokens.Skip("option"))
+                Options.Add((options(), _scope, Ended(ProtoOption.Read(_tokens, effort))));
+            else if (!_tokens.Skip(";"))
+                readStatement();
+        }
+    }
+
+    private DescriptorProto ReadMessage(string name)
+    {
+        var (message, outer) = (new DescriptorProto { Name = name }, _scope);
+        _scope += $".{name}";
+        if (_scope.AsSpan().Count('.') > NestingMax || _scope.Length > ProtoTypes.NameLengthMax)
+            throw new SchemaException("Its messages are nested too deeply, or their names are too long.");
+        ReadBlock(() => message.Options ??= new(), () => ReadMember(message));
+        _scope = outer;
+        foreach (var field in message.Field.Where(field => field.Proto3Optional))
+        {
+            field.OneofIndex = message.OneofDecl.Count;
+            message.OneofDecl.Add(new OneofDescriptorProto { Name = $"_{field.Name}" });
+        }
+
+        return message;
+    }
+
+    private void ReadMember(DescriptorProto message)
+    {
+        if (_tokens.Skip("message"))
+            message.NestedType.Add(ReadMessage(_tokens.ReadName()));
+        else if (_tokens.Skip("enum"))
+            message.EnumType.Add(ReadEnum());
+        else if (_tokens.Skip("extend"))
+            ReadExtensions(message.Extension, message.NestedType);
+        else if (_tokens.Skip("oneof"))
+            ReadOneof(message);
+        else if (_tokens.Skip("reserved"))
+            ReadRanges(message.ReservedName, FieldNumberMax, (first, last) =>
+                message.ReservedRange.Add(item: new() { Start = first, End = last + 1 })
+            );
+        else if (_tokens.Skip("extensions"))
+            ReadRanges([], FieldNumberMax, (first, last) => message.ExtensionRange.Add(item: new() { Start = first, End = last + 1 }));
+        else
+            message.Field.Add(ReadField(new(), message.NestedType));
+    }
+
+    private void ReadOneof(DescriptorProto message)
+    {
+        var oneof = new OneofDescriptorProto { Name = _tokens.ReadName() };
+        ReadBlock(
+            () => oneof.Options ??= new(),
+            () => message.Field.Add(ReadField(new() { OneofIndex = message.OneofDecl.Count }, message.NestedType))
+        );
+        message.OneofDecl.Add(oneof);
+    }
+
+    private void ReadExtensions(RepeatedField<FieldDescriptorProto> fields, IList<DescriptorProto> siblings)
+    {
+        var extendee = _tokens.ReadDottedName();
+        ReadBlock(() => throw _tokens.Fault("a field"), () => fields.Add(ReadField(new() { Extendee = extendee }, siblings)));
+    }
+
+    private void ReadRanges(RepeatedField<string> names, int max, Action<int, int> add)
+    {
+        do
+        {
+            if (_tokens.Next is not [(>= '0' and <= '9') or '-', ..])
+            {
+                names.Add(_tokens.IsAtString ? _tokens.ReadText() : _tokens.ReadName());
+                continue;
+            }
+
+            var first = _tokens.ReadInt();
+            add(
+                first,
+                !_tokens.Skip("to") ? first
+                    : _tokens.Skip("max") ? max
+                    : _tokens.ReadInt()
+            );
+        } while (_tokens.Skip(","));
+        // The options of ranges are only for the compiler.
+        ReadBrackets(() => ProtoOption.Read(_tokens, effort));
+        _tokens.Expect(";");
+    }
+
+    /// <param name="siblings">Gets the type that a map or a group declares.</param>
+    private FieldDescriptorProto ReadField(FieldDescriptorProto field, IList<DescriptorProto> siblings)
+    {
+        if (_tokens.Next == "required" && _file.HasSyntax)
+            throw _tokens.Fault("a label that is allowed after proto2");
+        if (_tokens.Next == "optional" && _file.Syntax == "proto3")
+            field.Proto3Optional = true;
+        field.Label =
+            _tokens.Next is "optional" or "required" or "repeated" && !field.HasOneofIndex
+                ? Enum.Parse<ProtoLabel>(_tokens.ReadName(), ignoreCase: true)
+                : ProtoLabel.Optional;
+        ReadType(field);
+        var entry =
+            field is { TypeName: "map", HasOneofIndex: false, HasExtendee: false, Proto3Optional: false } && _tokens.Next == "<"
+                ? ReadMapEntry()
+                : null;
+        var name = _tokens.ReadName();
+        field.Name = field.Type == ProtoKind.Group ? name.ToLowerInvariant() : name;
+        field.JsonName = CamelCase(field.Name);
+        _tokens.Expect("=");
+        field.Number = _tokens.ReadInt();
+        ReadBrackets(() => ReadFieldOption(field));
+        if (entry is not null)
+        {
+            field.TypeName = entry.Name = CamelCase($"_{name}Entry");
+            field.Label = ProtoLabel.Repeated;
+            siblings.Add(entry);
+        }
+
+        if (field.Type != ProtoKind.Group)
+            return Ended(field);
+        field.TypeName = name;
+        siblings.Add(ReadMessage(name));
+        return field;
+    }
+
+    private void ReadType(FieldDescriptorProto field)
+    {
+        var name = _tokens.ReadDottedName();
+        if (Scalars.TryGetValue(name, out var kind))
+            field.Type = kind;
+        else
+            field.TypeName = name;
+    }
+
+    private DescriptorProto ReadMapEntry()
+    {
+        var entry = new DescriptorProto { Options = new() { MapEntry = true } };
+        foreach (var (before, name) in new[] { ("<", "key"), (",", "value") })
+        {
+            _tokens.Expect(before);
+            entry.Field.Add(
+                item: new()
+                {
+                    Name = name,
+                    JsonName = name,
+                    Number = entry.Field.Count + 1,
+                    Label = ProtoLabel.Optional,
+                }
+            );
+            ReadType(entry.Field[^1]);
+        }
+
+        _tokens.Expect(">");
+        return entry;
+    }
+
+    private void ReadFieldOption(FieldDescriptorProto field)
+    {
+        var option = ProtoOption.Read(_tokens, effort);
+        if (option.Name == "json_name")
+            field.JsonName = option.Text;
+        else if (option.Name != "default")
+            Options.Add((field.Options ??= new(), _scope, option));
+        else if ((option.Bytes is not null) != (field.Type is ProtoKind.String or ProtoKind.Bytes) || option.Members is not null)
+            throw new SchemaException($"The default of the field {field.Name} has the wrong type.");
+        else
+            field.DefaultValue = field.Type == ProtoKind.Bytes ? ProtoTokens.Escape(option.Bytes!) : option.Text;
+    }
+
+    private void ReadBrackets(Action readOption)
+    {
+        if (!_tokens.Skip("["))
+            return;
+        do
+        {
+            readOption();
+        } while (_tokens.Skip(","));
+        _tokens.Expect("]");
+    }
+
+    private EnumDescriptorProto ReadEnum()
+    {
+        var type = new EnumDescriptorProto { Name = _tokens.ReadName() };
+        ReadBlock(
+            () => type.Options ??= new(),
+            () =>
+            {
+                if (_tokens.Skip("reserved"))
+                {
+                    ReadRanges(type.ReservedName, int.MaxValue, (first, last) =>
+                        type.ReservedRange.Add(item: new() { Start = first, End = last })
+                    );
+                    return;
+                }
+
+                var value = new EnumValueDescriptorProto { Name = _tokens.ReadName() };
+                _tokens.Expect("=");
+                value.Number = _tokens.ReadInt();
+                ReadBrackets(() => Options.Add((value.Options ??= new(), _scope, ProtoOption.Read(_tokens, effort))));
+                type.Value.Add(Ended(value));
+            }
+        );
+        return type;
+    }
+
+    private ServiceDescriptorProto ReadService()
+    {
+        var service = new ServiceDescriptorProto { Name = _tokens.ReadName() };
+        ReadBlock(
+            () => service.Options ??= new(),
+            () =>
+            {
+                _tokens.Expect("rpc");
+                var method = new MethodDescriptorProto { Name = _tokens.ReadName() };
+                method.InputType = ReadParameter(() => method.ClientStreaming = true);
+                _tokens.Expect("returns");
+                method.OutputType = ReadParameter(() => method.ServerStreaming = true);
+                if (!_tokens.Skip(";"))
+                    ReadBlock(() => method.Options ??= new(), () => throw _tokens.Fault("an option"));
+                service.Method.Add(method);
+            }
+        );
+        return service;
+    }
+
+    private string ReadParameter(Action onStream)
+    {
+        _tokens.Expect("(");
+        if (_tokens.Skip("stream"))
+            onStream();
+        var name = _tokens.ReadDottedName();
+        _tokens.Expect(")");
+        return name;
+    }
+}

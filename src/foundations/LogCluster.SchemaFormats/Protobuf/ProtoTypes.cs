@@ -1,0 +1,223 @@
+using Google.Protobuf.Reflection;
+using LogCluster.Core;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaFormats.Protobuf;
+
+/// <summary>
+/// The types of a file and its imports, by their full names with a leading dot. To add a file resolves and checks its names.
+/// </summary>
+internal sealed class ProtoTypes(Effort effort)
+{
+    public const int NameLengthMax = 1_000;
+
+    private readonly Dictionary<string, ProtoEnum> _enums = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, ProtoField> _extensions = new(StringComparer.Ordinal);
+
+    public Dictionary<string, ProtoMessage> Messages { get; } = new(StringComparer.Ordinal);
+
+    public static string ScopeOf(FileDescriptorProto file) => file.Package.Length == 0 ? "" : $".{file.Package}";
+
+    /// <summary>Returns the outermost messages of the file. Its imports must have been added.</summary>
+    public List<ProtoMessage> Add(FileDescriptorProto file)
+    {
+        var scope = ScopeOf(file);
+        var messages = Declare(scope, file.MessageType, file.EnumType);
+        foreach (var message in messages.SelectMany(message => message.WithNested))
+        {
+            foreach (var field in message.Descriptor.Field)
+                AddField(message, Link(field, field.Name, message.Name, file));
+            if (
+                message.Descriptor.Options?.MapEntry == true
+                && message.Descriptor.Field is not [{ Number: 1, TypeName: "" }, { Number: 2 }]
+            )
+                throw new SchemaException($"The map {message} needs a key that is a number or a string, and a value.");
+            AddExtensions(message.Descriptor.Extension, message.Name, file);
+        }
+
+        AddExtensions(file.Extension, scope, file);
+        foreach (var method in file.Service.SelectMany(service => service.Method))
+            (method.InputType, method.OutputType) = (MessageOf(method.InputType, scope).Name, MessageOf(method.OutputType, scope).Name);
+        return messages;
+    }
+
+    public ProtoField? FindExtension(string name, string scope) =>
+        Candidates(name, scope).Select(_extensions.GetValueOrDefault).FirstOrDefault(found => found is not null);
+
+    private static SchemaException Undefined(string name) => new($"The type {Excerpt.Of(name)} is not defined.");
+
+    private List<ProtoMessage> Declare(string scope, IList<DescriptorProto> messages, IList<EnumDescriptorProto> enums)
+    {
+        var names = new HashSet<string>(StringComparer.Ordinal);
+        foreach (var type in enums)
+            _enums[FullName(type.Name)] =
+                type.Value.Count > 0 ? new(type) : throw new SchemaException($"The enum {type.Name} has no value.");
+        List<ProtoMessage> declared = [];
+        foreach (var type in messages)
+        {
+            var name = FullName(type.Name);
+            declared.Add(Messages[name] = new(name, type, Declare(name, type.NestedType, type.EnumType)));
+        }
+
+        return declared;
+
+        string FullName(string name)
+        {
+            effort.Spend(Effort.PartSteps * (long)(scope.Length + name.Length));
+            return names.Add(name) ? $"{scope}.{name}" : throw new SchemaException($"The type {Excerpt.Of(name)} is defined twice.");
+        }
+    }
+
+    /// <summary>From the innermost scope outwards.</summary>
+    private IEnumerable<string> Candidates(string name, string scope)
+    {
+        for (var end = name.StartsWith('.') ? 0 : scope.Length; end >= 0; end = scope.AsSpan(0, end).LastIndexOf('.'))
+        {
+            effort.Spend(4L * (end + name.Length));
+            yield return $"{scope.AsSpan(0, end)}.{name.TrimStart('.')}";
+        }
+    }
+
+    private ProtoMessage MessageOf(string name, string scope) =>
+        Messages[Candidates(name, scope).FirstOrDefault(Messages.ContainsKey) ?? throw Undefined(name)];
+
+    private ProtoField Link(FieldDescriptorProto field, string name, string scope, FileDescriptorProto file)
+    {
+        if (field.Number is < 1 or > ProtoParser.FieldNumberMax || !Enum.IsDefined(field.Type))
+            throw new SchemaException($"The field {Excerpt.Of(name)} has an invalid number or type.");
+        if (field is { TypeName: "", Type: not (ProtoKind.Message or ProtoKind.Enum or ProtoKind.Group) })
+            return new(name, field, file, null, null);
+        var type = Candidates(field.TypeName, scope).FirstOrDefault(one => Messages.ContainsKey(one) || _enums.ContainsKey(one))
+            ?? throw Undefined(field.TypeName);
+        var message = Messages.GetValueOrDefault(type);
+        var kind =
+            message is null ? ProtoKind.Enum
+            : field.Type == ProtoKind.Group ? ProtoKind.Group
+            : ProtoKind.Message;
+        (field.TypeName, field.Type) = (type, kind);
+        return new(name, field, file, message, message is null ? _enums[type] : null);
+    }
+
+    private void AddField(ProtoMessage message, ProtoField field)
+    {
+        var type = message.Descriptor;
+        effort.Spend(type.ReservedRange.Count + type.ReservedName.Count);
+        if (message.Fields.ContainsKey(field.Number) || message.Named.GetValueOrDefault(field.Name)?.Name == field.Name)
+            throw new SchemaException($"{message} has the name or the number of the field {field.Name} twice.");
+        if (
+            type.ReservedName.Contains(field.Name)
+            || type.ReservedRange.Any(range => field.Number >= range.Start && field.Number < range.End)
+        )
+            throw new SchemaException($"{message} has reserved the name or the number of the field {field.Name}.");
+        message.Fields[field.Number] = message.Named[field.Name] = field;
+        message.Named.TryAdd(field.Descriptor.JsonName, field);
+    }
+
+    private void AddExtensions(IList<FieldDescriptorProto> fields, string scope, FileDescriptorProto file)
+    {
+        foreach (var field in fields)
+        {
+            effort.Spend(Effort.PartSteps * (long)scope.Length);
+            var (owner, name) = (MessageOf(field.Extendee, scope), $"{scope}.{field.Name}");
+            field.Extendee = owner.Name;
+            var linked = Link(field, $"[{name[1..]}]", scope, file);
+            effort.Spend(owner.Descriptor.ExtensionRange.Count);
+            if (owner.IsMapEntry || !owner.Descriptor.ExtensionRange.Any(range => field.Number >= range.Start && field.Number < range.End))
+                throw new SchemaException($"{owner} allows no extension with the number {field.Number}.");
+            owner.Fields[field.Number] = owner.Named[linked.Name] = _extensions[name] = linked;
+        }
+    }
+}
+
+/// <summary>A message with its fields and extensions.</summary>
+internal sealed class ProtoMessage(string name, DescriptorProto descriptor, List<ProtoMessage> nested)
+{
+    public string Name => name;
+
+    public DescriptorProto Descriptor => descriptor;
+
+    public List<ProtoMessage> Nested => nested;
+
+    public Dictionary<int, ProtoField> Fields { get; } = [];
+
+    /// <summary>The fields by their own names, and by those for JSON.</summary>
+    public Dictionary<string, ProtoField> Named { get; } = new(StringComparer.Ordinal);
+
+    public bool IsMapEntry =>
+        descriptor.Options?.MapEntry == true
+        && Fields.Count == 2
+        && Fields.GetValueOrDefault(1) is { Message: null }
+        && Fields.ContainsKey(2);
+
+    public bool IsTimestamp => name == ".google.protobuf.Timestamp" && descriptor.Field is [{ Number: 1 }, { Number: 2 }];
+
+    public IEnumerable<ProtoMessage> WithNested => nested.SelectMany(inner => inner.WithNested).Prepend(this);
+
+    public override string ToString() => name[1..];
+}
+
+internal sealed class ProtoEnum(EnumDescriptorProto descriptor)
+{
+    public ILookup<int, string> Names { get; } = descriptor.Value.ToLookup(value => value.Number, value => value.Name);
+
+    public ILookup<string, int> Numbers { get; } =
+        descriptor.Value.ToLookup(value => value.Name, value => value.Number, StringComparer.Ordinal);
+}
+
+/// <summary>A field, with what its syntax or its features make of it. The name of an extension is in brackets.</summary>
+internal sealed class ProtoField(
+    string name,
+    FieldDescriptorProto descriptor,
+    FileDescriptorProto file,
+    ProtoMessage? message,
+    ProtoEnum? symbols
+)
+{
+    public string Name => name;
+
+    public FieldDescriptorProto Descriptor => descriptor;
+
+    public ProtoMessage? Message => message;
+
+    public ProtoEnum? Symbols => symbols;
+
+    public int Number => descriptor.Number;
+
+    public ProtoKind Kind =>
+        message is { IsMapEntry: false }
+        && FeaturesWith(set => set.HasMessageEncoding)?.MessageEncoding == FeatureSet.Types.MessageEncoding.Delimited
+            ? ProtoKind.Group
+            : descriptor.Type;
+
+    public string TypeText => TypeTextOf(descriptor);
+
+    public bool IsNumeric => message is null && Kind is not (ProtoKind.String or ProtoKind.Bytes);
+
+    public bool IsRepeated => descriptor.Label == ProtoLabel.Repeated;
+
+    public bool IsMap => IsRepeated && message is { IsMapEntry: true };
+
+    public bool IsRequired => descriptor.Label == ProtoLabel.Required || Presence == FeatureSet.Types.FieldPresence.LegacyRequired;
+
+    public bool IsPacked =>
+        IsRepeated && IsNumeric && (descriptor.Options is { HasPacked: true } options ? options.Packed : file.HasSyntax);
+
+    /// <summary>A writer leaves its zero out, so a missing value is a zero.</summary>
+    public bool IsImplicit =>
+        message is null
+        && descriptor is { HasOneofIndex: false, HasExtendee: false }
+        && (file.Syntax == "proto3" || Presence == FeatureSet.Types.FieldPresence.Implicit);
+
+    public int? Oneof => descriptor is { HasOneofIndex: true, Proto3Optional: false } ? descriptor.OneofIndex : null;
+
+    private FeatureSet.Types.FieldPresence? Presence => FeaturesWith(set => set.HasFieldPresence)?.FieldPresence;
+
+    public static string WordOf(ProtoKind kind) => kind.ToString().ToLowerInvariant();
+
+    public static string TypeTextOf(FieldDescriptorProto field) => field.TypeName.Length > 0 ? field.TypeName : WordOf(field.Type);
+
+    private FeatureSet? FeaturesWith(Func<FeatureSet, bool> has) =>
+        descriptor.Options?.Features is { } own && has(own) ? own
+        : file.Options?.Features is { } all && has(all) ? all
+        : null;
+}

@@ -1,0 +1,192 @@
+using System.Buffers;
+using System.Buffers.Text;
+using System.Text.Json;
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+using LogCluster.Core;
+using LogCluster.SchemaFormats.Common;
+
+namespace LogCluster.SchemaFormats.Protobuf;
+
+/// <summary>
+/// A .proto file, given as text or as a descriptor in Base64. Both forms have the same <see cref="Text"/>. A payload begins with the
+/// position of its message in the file.
+/// </summary>
+public sealed class ProtobufSchema : Schema
+{
+    /// <summary>The lowest byte with which a field can begin.</summary>
+    private const byte FirstTag = 8;
+
+    private readonly FileDescriptorProto _file;
+    private readonly List<ProtoMessage> _outermost;
+    private readonly Dictionary<string, ProtoMessage> _messages;
+
+    internal ProtobufSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    {
+        try
+        {
+            var loader = new ProtoLoader(imports, effort);
+            (_file, _outermost) = loader.Load(text, isNew);
+            Text = new ProtoPrinter(_file, loader.Types, isSorted: false, effort).Print(_outermost);
+            NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, effort).Print(_outermost);
+            _messages = loader.Types.Messages;
+            _file.Name = "default";
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new SchemaException("It is neither a valid .proto file nor a descriptor in Base64.", e);
+        }
+    }
+
+    public override string Text { get; }
+
+    public override string NormalText { get; }
+
+    /// <summary>The descriptor in Base64, for <c>format=serialized</c>.</summary>
+    public string Serialized => _file.ToByteString().ToBase64();
+
+    /// <summary>Also reads a payload without a position, as the first message: kafkajs's registry client writes those.</summary>
+    public override byte[] Decode(ReadOnlyMemory<byte> payload, Effort effort)
+    {
+        try
+        {
+            return base.Decode(payload, effort);
+        }
+        catch (SchemaException) when (payload.Span is [] or [>= FirstTag, ..])
+        {
+            return base.Decode((byte[])[0, .. payload.Span], effort);
+        }
+    }
+
+    /// <summary>Demands the position, because Confluent's deserializers do.</summary>
+    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) => base.Decode(payload, effort);
+
+    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+        new ProtoEvolution(effort).ConflictsOf(_messages, ((ProtobufSchema)writer)._outermost.SelectMany(message => message.WithNested));
+
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort)
+    {
+        var (message, body) = Locate(payload, countsMapEntries: true, effort);
+        var other = Locate(payload, countsMapEntries: false, effort);
+        if (other.Message is not null && other.Message != message && !(message is { IsMapEntry: false } && Fits(message, body, effort)))
+            (message, body) = other;
+        new ProtoJson(effort).Decode(message ?? throw new SchemaException("The schema has no message at that position."), body, json);
+    }
+
+    /// <summary>
+    /// Serializers disagree on whether the hidden message of a map has a position: Python's counts it, and JavaScript's does not.
+    /// </summary>
+    private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(ReadOnlyMemory<byte> payload, bool countsMapEntries, Effort effort)
+    {
+        var input = new ByteCursor(payload);
+        var count = input.ReadZigzag();
+        ProtoMessage? message = At(_outermost, count > 0 ? input.ReadZigzag() : count);
+        for (; count > 1 && message is not null; count--)
+        {
+            effort.Spend(message.Nested.Count);
+            message = message
+                .Nested.Where(one => countsMapEntries || !one.IsMapEntry)
+                .ElementAtOrDefault(int.CreateSaturating(input.ReadZigzag()));
+        }
+
+        return (message, input.Rest);
+    }
+
+    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, Effort effort)
+    {
+        try
+        {
+            ProtoWire.Read(message, body, effort);
+            return true;
+        }
+        catch (SchemaException e) when (e is not TooCostlyException)
+        {
+            return false;
+        }
+    }
+
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)
+    {
+        var wanted = message is null
+            ? At(_outermost, 0)
+            : _outermost
+                .SelectMany(one => one.WithNested)
+                .Where(one => one.Name.EndsWith($".{message}", StringComparison.Ordinal))
+                .MinBy(one => one.Name.Length)
+                ?? throw new SchemaException($"The schema has no message {Excerpt.Of(message)}.");
+        List<int> path = [];
+        for (var level = _outermost; level != wanted.Nested; level = level[path[^1]].Nested)
+            path.Add(level.FindIndex(one => one.WithNested.Contains(wanted)));
+        // A single zero stands for the first message.
+        foreach (var number in path is [0] ? path : path.Prepend(path.Count))
+            output.WriteZigzag(number);
+        output.Write(new ProtoJson(effort).Encode(wanted, value).Span);
+    }
+
+    private static ProtoMessage At(List<ProtoMessage> messages, long index) =>
+        (ulong)index < (ulong)messages.Count
+            ? messages[(int)index]
+            : throw new SchemaException($"The schema has no message at position {index}.");
+}
+
+/// <summary>Loads a file after its imports, each of them once.</summary>
+internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Effort effort)
+{
+    private readonly HashSet<string> _loaded = new(StringComparer.Ordinal);
+
+    public ProtoTypes Types { get; } = new(effort);
+
+    /// <param name="isStrict">Otherwise an unknown option or import is ignored, as other registries do.</param>
+    public (FileDescriptorProto File, List<ProtoMessage> Messages) Load(string text, bool isStrict)
+    {
+        using var level = effort.Descend();
+        Import(BuiltInProtos.DescriptorPath, isStrict);
+        // Only the parser checks names and nesting, so a descriptor passes it too.
+        if (Base64.IsValid(text))
+        {
+            effort.Spend(4L * Effort.PartSteps * text.Length);
+            var given = FileDescriptorProto.Parser.ParseFrom(Convert.FromBase64String(text));
+            text = new ProtoPrinter(given, Types, isSorted: false, effort).Print(Add(given, isStrict));
+        }
+
+        var parser = new ProtoParser(text, effort);
+        var file = parser.Parse();
+        var messages = Add(file, isStrict);
+        foreach (var (target, scope, option) in parser.Options)
+        {
+            try
+            {
+                var bytes = new ArrayBufferWriter<byte>();
+                option.WriteTo(bytes, Types.Messages[BuiltInProtos.NameOf(target)], name =>
+                    Types.FindExtension(name, ProtoTypes.ScopeOf(file) + scope)
+                );
+                target.MergeFrom(bytes.WrittenSpan);
+            }
+            catch (SchemaException e) when (!isStrict && e is not TooCostlyException)
+            {
+                // No record depends on such an option.
+            }
+        }
+
+        return (file, messages);
+    }
+
+    private List<ProtoMessage> Add(FileDescriptorProto file, bool isStrict)
+    {
+        foreach (var path in file.Dependency)
+            Import(path, isStrict);
+        return Types.Add(file);
+    }
+
+    private void Import(string path, bool isStrict)
+    {
+        if (!_loaded.Add(path))
+            return;
+        if (BuiltInProtos.FindDescriptor(path) is { } known)
+            Add(known, isStrict);
+        else if ((imports.FindLast(import => import.Name == path).Text ?? BuiltInProtos.FindText(path)) is { } text)
+            Load(text, isStrict: false);
+        else if (isStrict)
+            throw new SchemaException($"The import {Excerpt.Of(path)} needs a reference with that name.");
+    }
+}

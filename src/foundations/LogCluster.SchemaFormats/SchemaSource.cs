@@ -1,0 +1,145 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.Core;
+using LogCluster.SchemaFormats.Avro;
+using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaFormats.Json;
+using LogCluster.SchemaFormats.Protobuf;
+
+namespace LogCluster.SchemaFormats;
+
+/// <summary>A schema as registries exchange and store it, not yet parsed. Immutable, and compared by value.</summary>
+/// <param name="Format">AVRO, PROTOBUF or JSON.</param>
+public sealed record SchemaSource(string Format, string Text, IReadOnlyList<SchemaReference> References)
+{
+    public const string AvroFormat = "AVRO";
+    public const string ProtobufFormat = "PROTOBUF";
+    public const string JsonFormat = "JSON";
+
+    /// <summary>The most characters of a schema, together with all that it refers to.</summary>
+    public const int LengthMax = 1 << 20;
+
+    /// <summary>The most schemas that one refers to, also through others.</summary>
+    public const int ImportsMax = 200;
+
+    private const int StepsPerCharacter = 16;
+
+    /// <summary>The tags and properties that its owner gave it, as JSON; null without any.</summary>
+    public string? Metadata { get; init; }
+
+    /// <summary>Reads the fields that requests, responses and records share. Throws <see cref="SchemaException"/>.</summary>
+    public static SchemaSource From(JsonElement json) =>
+        Schema.Guard(() =>
+            new SchemaSource(
+                json.Find("schemaType")?.AsText() switch
+                {
+                    null or "" or AvroFormat => AvroFormat,
+                    var other => other,
+                },
+                json.Find("schema")?.AsText() ?? throw new SchemaException("The field \"schema\" must have the schema, as a string."),
+                json.Find("references") is { ValueKind: not JsonValueKind.Null } list
+                    ? list.EnumerateArray().Select(ReferenceOf).ToArray()
+                    : []
+            )
+            {
+                Metadata = json.Find("metadata") is { } metadata && HasContent(metadata) ? IdentityOf(metadata) : null,
+            }
+        );
+
+    /// <summary>
+    /// False for null, and for objects and arrays with nothing else inside. Clients send those for fields that they do not use.
+    /// </summary>
+    public static bool HasContent(JsonElement json) =>
+        json.ValueKind switch
+        {
+            JsonValueKind.Object => json.EnumerateObject().Any(member => HasContent(member.Value)),
+            JsonValueKind.Array => json.GetArrayLength() > 0,
+            var kind => kind is not (JsonValueKind.Null or JsonValueKind.Undefined),
+        };
+
+    /// <summary>Adds those fields to an object, and returns it.</summary>
+    public JsonObject AddTo(JsonObject json)
+    {
+        if (Format != AvroFormat)
+            json["schemaType"] = Format;
+        if (References.Count > 0)
+            json["references"] = new JsonArray([
+                .. References.Select(one => new JsonObject
+                {
+                    ["name"] = one.Name,
+                    ["subject"] = one.Subject,
+                    ["version"] = one.Version,
+                }),
+            ]);
+        if (Metadata is not null)
+            json["metadata"] = JsonNode.Parse(Metadata);
+        json["schema"] = Text;
+        return json;
+    }
+
+    /// <summary>Parses the schema with all that it refers to. Nothing is fetched. Throws <see cref="SchemaException"/>.</summary>
+    /// <param name="find">Returns the target of a reference, or null.</param>
+    /// <param name="isNew">A schema that a registry has accepted before may have faults that do not hinder reading.</param>
+    public Schema Parse(Func<SchemaReference, SchemaSource?> find, Effort effort, bool isNew)
+    {
+        List<(string Name, string Text)> imports = [];
+        AddImports(imports, [], find);
+        var length = Text.Length + imports.Sum(import => (long)import.Text.Length);
+        if (length > LengthMax)
+            throw new SchemaException($"With its references it has {length} characters, more than {LengthMax}.");
+        effort.Spend(length * StepsPerCharacter);
+        return Schema.Guard<Schema>(() =>
+            Format switch
+            {
+                AvroFormat => new AvroSchema(Text, imports, effort, isNew),
+                ProtobufFormat => new ProtobufSchema(Text, imports, effort, isNew),
+                JsonFormat => new JsonSchema(Text, imports, effort, isNew),
+                _ => throw new SchemaException($"The type {Excerpt.Of(Format)} is unknown. Use AVRO, PROTOBUF or JSON."),
+            }
+        );
+    }
+
+    public bool Equals(SchemaSource? other) =>
+        other is not null
+        && (Format, Text, Metadata) == (other.Format, other.Text, other.Metadata)
+        && References.SequenceEqual(other.References);
+
+    public override int GetHashCode() => HashCode.Combine(Format, Text);
+
+    /// <summary>Each import comes after those that it needs.</summary>
+    private void AddImports(List<(string, string)> imports, HashSet<SchemaReference> seen, Func<SchemaReference, SchemaSource?> find)
+    {
+        foreach (var reference in References)
+        {
+            if (!seen.Add(reference))
+                continue;
+            if (seen.Count > ImportsMax)
+                throw new SchemaException($"It refers to more than {ImportsMax} schemas.");
+            var target = find(reference) ?? throw new SchemaException($"It refers to {reference}, which does not exist.");
+            if (target.Format != Format)
+                throw new SchemaException($"It refers to {reference}, which is of the type {target.Format}.");
+            target.AddImports(imports, seen, find);
+            imports.Add((reference.Name, target.Text));
+        }
+    }
+
+    /// <summary>Clients add empty members to the metadata that they have read.</summary>
+    private static string IdentityOf(JsonElement metadata) =>
+        metadata.ValueKind == JsonValueKind.Object
+            ? JsonForms
+                .ParseSchema($"{{{string.Join(',', metadata.EnumerateObject().Where(member => HasContent(member.Value)))}}}")
+                .Identity()
+            : metadata.Identity();
+
+    private static SchemaReference ReferenceOf(JsonElement json) =>
+        (json.Find("name")?.AsText(), json.Find("subject")?.AsText(), json.Find("version")?.AsInt()) is ({ } name, { } subject, { } version)
+            ? new(name, subject, version)
+            : throw new SchemaException("A reference needs a name, a subject and a version.");
+}
+
+/// <summary>Another schema that a schema uses.</summary>
+/// <param name="Name">The full name of an Avro type, the path of an import of Protobuf, or the address in a <c>$ref</c>.</param>
+public sealed record SchemaReference(string Name, string Subject, int Version)
+{
+    public override string ToString() => $"version {Version} of {Excerpt.Of(Subject)}";
+}
