@@ -28,10 +28,10 @@ if (
 
 var amqp = mistake switch
 {
-    "confirms-a-failed-write" => new AmqpRules { ConfirmsOnlyCommitted = false },
-    "repeats-a-write-as-a-new-one" => new AmqpRules { RetriesIdempotently = false },
-    "drops-the-messages-of-a-lost-node" => new AmqpRules { RequeuesForLostNodes = false },
-    "forgets-settlements-at-a-fail-over" => new AmqpRules { RepeatsSettlements = false },
+    "confirms-a-failed-write" => new AmqpFailpoints { ConfirmsOnlyCommitted = false },
+    "repeats-a-write-as-a-new-one" => new AmqpFailpoints { RetriesIdempotently = false },
+    "drops-the-messages-of-a-lost-node" => new AmqpFailpoints { RequeuesForLostNodes = false },
+    "forgets-settlements-at-a-fail-over" => new AmqpFailpoints { RepeatsSettlements = false },
     _ => null,
 };
 var queueProbe = amqp is not null ? new() { Amqp = amqp } : LimitScenario.Probes.GetValueOrDefault(mistake ?? "");

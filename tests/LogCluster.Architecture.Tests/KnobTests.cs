@@ -5,7 +5,12 @@ namespace LogCluster.Architecture.Tests;
 public sealed partial class KnobTests
 {
     /// <summary>The simulator has no real sockets, and the programs are outside of it.</summary>
-    private static readonly string[] Outside = ["src/programs/LogCluster.Cli/", "src/programs/LogCluster.Server/", "src/foundations/LogCluster.Networking/Tcp/"];
+    private static readonly string[] Outside =
+    [
+        "src/programs/LogCluster.Cli/",
+        "src/programs/LogCluster.Server/",
+        "src/foundations/LogCluster.Networking/Tcp/",
+    ];
 
     [Fact]
     public void The_simulator_can_draw_every_size_of_a_buffer_a_chunk_or_a_turn()

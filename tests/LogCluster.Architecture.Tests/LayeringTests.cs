@@ -111,10 +111,7 @@ public sealed class LayeringTests
             .Select(cell => cell is "the top" or "(top)" ? FolderReferences.TopFiles : cell.Trim('`').TrimEnd('/'))
             .Union([FolderReferences.TopFiles])
             .ToList();
-        var references = new FolderReferences(
-            DirectoryOf(project),
-            [.. order.Where(folder => folder.Contains('/'))]
-        );
+        var references = new FolderReferences(DirectoryOf(project), [.. order.Where(folder => folder.Contains('/'))]);
         Assert.Equal(order.Order(), references.Folders.Union([FolderReferences.TopFiles]).Order());
         Assert.True(!references.Against(order).Any(), string.Join('\n', references.Against(order)));
     }

@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class ConsumerTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => [.. MistakenMemberRules.Names];
+    public static TheoryData<string> Mistakes => [.. InjectedMemberBugs.Names];
 
     [Theory]
     [MemberData(nameof(Mistakes))]

@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class ExchangeTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => [.. MistakenExchangeRules.Names];
+    public static TheoryData<string> Mistakes => [.. InjectedExchangeBugs.Names];
 
     [Theory]
     [MemberData(nameof(Mistakes))]

@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class QueueTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => [.. MistakenQueueRules.Names];
+    public static TheoryData<string> Mistakes => [.. InjectedQueueBugs.Names];
 
     [Theory]
     [MemberData(nameof(Mistakes))]

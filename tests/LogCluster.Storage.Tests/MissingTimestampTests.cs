@@ -13,7 +13,7 @@ public sealed class MissingTimestampTests
         test.Append(TestBatch.Of(timestampMs: -1));
         test.NowMs += 90;
         test.Append(TestBatch.Of(timestampMs: -1));
-        Assert.Equal(test.NowMs + 101, test.Log.NextUpkeep(test.NowMs).RetentionMs);
+        Assert.Equal(test.NowMs + 101, test.Log.NextMaintenance(test.NowMs).RetentionMs);
         Assert.Equal(0, test.Log.Retention.DeleteOldSegments(2, test.NowMs + 100));
         Assert.Equal(1, test.Log.Retention.DeleteOldSegments(2, test.NowMs + 101));
     }

@@ -147,7 +147,7 @@ public sealed class RollAndRetentionTests
         Assert.Equal((0, 1), (test.Log.Retention.DeleteOldSegments(30, test.NowMs), test.Log.SegmentCount));
         test.Disk.Faults.IsFull = path => path.EndsWith("index", StringComparison.Ordinal);
         Assert.Equal(ErrorCode.None, test.Log.Retention.AdvanceLogStartOffset(30));
-        Assert.Equal(0, test.Log.NextUpkeep(test.NowMs).RetentionMs);
+        Assert.Equal(0, test.Log.NextMaintenance(test.NowMs).RetentionMs);
         Assert.Equal(1, test.Log.Retention.DeleteOldSegments(30, test.NowMs));
         Assert.Equal((30, 30, 0), (test.Log.LogStartOffset, test.Log.LogEndOffset, test.Log.SizeBytes));
         Assert.Equal(30, test.Append().BaseOffset);

@@ -15,11 +15,11 @@ public sealed class AmqpNode(QueueNode service)
 {
     private const int RetryPauseMs = 500;
 
-    public ISessionProtocol Protocol { get; } = new AmqpProtocol(service.Context, service.OpenGatewayAsync);
+    public ISessionProtocol Protocol { get; } = new AmqpProtocol(service.Context, service.OpenFrontendAsync);
 
     /// <summary>Serves a call of the management API, with the rights of its caller.</summary>
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
-        await ManagementApi.ServeAsync(await service.OpenGatewayAsync(), request);
+        await ManagementApi.ServeAsync(await service.OpenFrontendAsync(), request);
 
     /// <summary>Waits for other nodes as long as it takes. Throws a <see cref="BrokerConfigurationException"/> with one sentence.</summary>
     public async Task InstallAsync(Installation installation, CancellationToken stop)
@@ -28,7 +28,7 @@ public sealed class AmqpNode(QueueNode service)
         {
             try
             {
-                await installation.RunAsync(await RequireGatewayAsync()).WaitAsync(stop);
+                await installation.RunAsync(await RequireFrontendAsync()).WaitAsync(stop);
                 return;
             }
             catch (Exception e) when (e.IsControllerFault() && !service.Context.IsStopped)
@@ -46,7 +46,7 @@ public sealed class AmqpNode(QueueNode service)
     {
         try
         {
-            var call = new ApiCall(await RequireGatewayAsync(), new(caller, "PUT", "users"));
+            var call = new ApiCall(await RequireFrontendAsync(), new(caller, "PUT", "users"));
             await call.Users.CompletePasswordAsync(caller.Principal.Name, password);
         }
         catch (Exception e) when (e is AmqpException || e.IsControllerFault())
@@ -55,6 +55,6 @@ public sealed class AmqpNode(QueueNode service)
         }
     }
 
-    private async Task<Gateway> RequireGatewayAsync() =>
-        await service.OpenGatewayAsync() ?? throw new IOException("The node cannot serve AMQP now.");
+    private async Task<QueueFrontend> RequireFrontendAsync() =>
+        await service.OpenFrontendAsync() ?? throw new IOException("The node cannot serve AMQP now.");
 }

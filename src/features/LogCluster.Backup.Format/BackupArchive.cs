@@ -2,10 +2,10 @@ using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Format;
 
-/// <summary>The backup of one cluster: its points, packs and indexes. It has the errors of <see cref="BackupPlace"/>.</summary>
-public sealed class BackupArchive(BackupPlace place, string id)
+/// <summary>The backup of one cluster: its points, packs and indexes. It has the errors of <see cref="BackupRepository"/>.</summary>
+public sealed class BackupArchive(BackupRepository place, string id)
 {
-    public BackupPlace Place => place;
+    public BackupRepository Place => place;
 
     public string Id => id;
 

@@ -21,8 +21,8 @@ public sealed class BackupService
     private readonly BackupContext _node;
     private readonly Authorizer _authorizer;
     private readonly StepWorker _worker;
-    private readonly BackupDirector _backups;
-    private readonly RestoreDirector _restores;
+    private readonly BackupCoordinator _backups;
+    private readonly RestoreCoordinator _restores;
     private readonly BackupStatus _status;
 
     /// <param name="openRouter">Opens connections to the other brokers, with a timeout. The caller closes them.</param>
@@ -130,7 +130,7 @@ public sealed class BackupService
     }
 
     /// <summary>Tries the place first, so that a wrong address does not replace one that works.</summary>
-    private async Task<BackupPlace> StartAsync(BackupRequest request)
+    private async Task<BackupRepository> StartAsync(BackupRequest request)
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
         if (address.Length == 0)

@@ -22,8 +22,8 @@ namespace LogCluster.QueueService;
 /// </summary>
 public sealed class QueueNode : ILinkReceiver
 {
-    private const int UpkeepIntervalMs = 1_000;
-    private const int UpkeepRestMsMax = 10_000;
+    private const int MaintenanceIntervalMs = 1_000;
+    private const int MaintenancePauseMsMax = 10_000;
 
     /// <summary>How long a stop waits until the acknowledgements of its clients are stored.</summary>
     private const int DrainMsMax = 3_000;
@@ -34,7 +34,7 @@ public sealed class QueueNode : ILinkReceiver
     private readonly TopologyLeader _topologyLeader;
     private readonly CoordinatorLeadership _leadership;
     private readonly LeaderTable _leaders;
-    private readonly Gateway _gateway;
+    private readonly QueueFrontend _frontend;
     private readonly QueueCleaner _cleaner;
 
     /// <summary>The restored topics whose queues must not expire yet.</summary>
@@ -50,25 +50,25 @@ public sealed class QueueNode : ILinkReceiver
         _provisioner = new(node, _links, router);
         _topologyLeader = new(node, _provisioner);
         _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
-        var topology = new TopologyCopy(node, _links, OnQueueDeleted, OnOptionsChanged);
-        _gateway = new(node, topology, _links, new(topology, _links, node));
-        _leaders = new(topology, _provisioner, _gateway.Writers, _links, node);
+        var topology = new TopologyCache(node, _links, OnQueueDeleted, OnOptionsChanged);
+        _frontend = new(node, topology, _links, new(topology, _links, node));
+        _leaders = new(topology, _provisioner, _frontend.Writers, _links, node);
         _cleaner = new(topology, node);
     }
 
     internal AmqpContext Context => _node;
 
     /// <inheritdoc cref="IQueueDeclarations.Version"/>
-    public long DeclarationsVersion => _gateway.Topology.Version;
+    public long DeclarationsVersion => _frontend.Topology.Version;
 
-    /// <inheritdoc cref="TopologyCopy.Outage"/>
-    public string? Outage => _gateway.Topology.Outage;
+    /// <inheritdoc cref="TopologyCache.Outage"/>
+    public string? Outage => _frontend.Topology.Outage;
 
     /// <summary>Null while this node does not know the topology. A queue that no longer exists has no settings.</summary>
     public QueueDeclaration? DeclarationOf(string queueId)
     {
-        var hasLease = _gateway.Topology.HasLease;
-        var declaration = Uuid.TryParse(queueId, out var id) ? _gateway.Topology.DeclarationOf(id) : null;
+        var hasLease = _frontend.Topology.HasLease;
+        var declaration = Uuid.TryParse(queueId, out var id) ? _frontend.Topology.DeclarationOf(id) : null;
         return declaration ?? (hasLease ? new(MessageFormat.Published) : null);
     }
 
@@ -81,14 +81,14 @@ public sealed class QueueNode : ILinkReceiver
         FollowReleases(image, touched);
         if (!_node.IsLive(_node.Self))
         {
-            _gateway.Topology.OnFenced();
-            _gateway.Connections.All.ForEach(open => open.PostFenced());
+            _frontend.Topology.OnFenced();
+            _frontend.Connections.All.ForEach(open => open.PostFenced());
         }
 
         if (_isRunning || image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
             return;
         _isRunning = true;
-        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _gateway.Topology.RunAsync));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _frontend.Topology.RunAsync));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP leaders", () => RepeatAsync(StartLeadersAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _leaders.WatchAsync));
@@ -107,8 +107,8 @@ public sealed class QueueNode : ILinkReceiver
     public async Task DrainAsync()
     {
         _isDraining = true;
-        _gateway.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
-        for (var endMs = _node.MonotonicMs + DrainMsMax; _gateway.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
+        _frontend.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
+        for (var endMs = _node.MonotonicMs + DrainMsMax; _frontend.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
             await _node.PauseAsync(10);
         await _leaders.DrainAsync();
     }
@@ -139,20 +139,20 @@ public sealed class QueueNode : ILinkReceiver
                 _leaders.Post(handover.Queue, handover.Partition, message);
                 break;
             case QueueRollCall call:
-                var called = _gateway.Addresses.All.OfType<Attachment>().Where(one => one.IsTo(call.Queue, call.Partition)).ToList();
-                called.ForEach(attachment => attachment.Hurry());
+                var called = _frontend.Addresses.All.OfType<Attachment>().Where(one => one.IsTo(call.Queue, call.Partition)).ToList();
+                called.ForEach(attachment => attachment.RetryNow());
                 _links.Respond(message, new QueueRollCall { Attachments = called.ConvertAll(attachment => attachment.Id) });
                 break;
             case QueueRoom room:
                 _leaders.Post(room.Queue, 0, message);
                 break;
             case DelayBacklog question:
-                _node.Spawn(async () => _links.Respond(message, await DelayBrake.ServeAsync(question, _node)));
+                _node.Spawn(async () => _links.Respond(message, await DelayBackpressure.ServeAsync(question, _node)));
                 break;
             case QueueAppend append:
                 _leaders.Post(append.Queue, 0, message);
                 break;
-            case QueueReport report when _gateway.Addresses.Find(report.Attachment) is Attachment attachment:
+            case QueueReport report when _frontend.Addresses.Find(report.Attachment) is Attachment attachment:
                 attachment.OnMessage(message);
                 break;
             case QueueReport:
@@ -160,9 +160,9 @@ public sealed class QueueNode : ILinkReceiver
                 _links.Announce(message.From);
                 break;
             case NodeSurvey survey:
-                _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _gateway, _leaders)));
+                _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _frontend, _leaders)));
                 break;
-            case DirectReply reply when _gateway.Addresses.Find(reply.Address) is ReplyConsumer consumer:
+            case DirectReply reply when _frontend.Addresses.Find(reply.Address) is ReplyConsumer consumer:
                 consumer.OnMessage(message);
                 break;
             case DirectReply:
@@ -177,7 +177,7 @@ public sealed class QueueNode : ILinkReceiver
     void ILinkReceiver.OnBreak(NodeId peer, bool isGone)
     {
         _leaders.All.ForEach(leader => leader.OnBreak(peer, isGone));
-        _gateway.Addresses.All.ForEach(address => address.OnBreak(peer, isGone));
+        _frontend.Addresses.All.ForEach(address => address.OnBreak(peer, isGone));
     }
 
     private void Serve(Incoming call) =>
@@ -212,12 +212,12 @@ public sealed class QueueNode : ILinkReceiver
     private void OnQueueDeleted(Uuid id)
     {
         _leaders.Stop(id);
-        _gateway.Writers.Forget(id);
+        _frontend.Writers.Forget(id);
     }
 
     /// <summary>The way in for the clients of a protocol; null if the node cannot serve them now.</summary>
-    internal async Task<Gateway?> OpenGatewayAsync() =>
-        await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _gateway;
+    internal async Task<QueueFrontend?> OpenFrontendAsync() =>
+        await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _frontend;
 
     /// <summary>
     /// Runs some work over all queues after each change that may concern them, and until it returns true. Clients cause changes all the
@@ -226,18 +226,18 @@ public sealed class QueueNode : ILinkReceiver
     private async Task RepeatAsync(Func<Task<bool>> work)
     {
         var restEndMs = long.MinValue;
-        for ((object, object Brokers, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(UpkeepIntervalMs))
+        for ((object, object Brokers, long, long)? done = null; !_node.IsStopped; await _node.PauseAsync(MaintenanceIntervalMs))
         {
             (object, object Brokers, long, long) inputs = (
                 _node.Image.Topics,
                 _node.Image.Brokers,
-                _gateway.Topology.AppliedOffset,
+                _frontend.Topology.AppliedOffset,
                 _leaders.EndedCount
             );
             if (inputs == done || (inputs.Brokers == done?.Brokers && _node.MonotonicMs < restEndMs))
                 continue;
             done = await work() ? inputs : null;
-            restEndMs = _node.MonotonicMs + Math.Min(_node.Image.Topics.Count, UpkeepRestMsMax);
+            restEndMs = _node.MonotonicMs + Math.Min(_node.Image.Topics.Count, MaintenancePauseMsMax);
         }
     }
 
@@ -250,12 +250,12 @@ public sealed class QueueNode : ILinkReceiver
     /// <summary>The declaration of an exclusive queue may take effect after its connection has given it up, and has ended.</summary>
     private async Task<bool> TidyAsync()
     {
-        var orphans = _gateway.Topology.Queues.FindAll(queue =>
+        var orphans = _frontend.Topology.Queues.FindAll(queue =>
             queue.Record.Node == _node.Self.Value
             && !queue.Record.Connection.IsZero
-            && _gateway.Connections.Find(queue.Record.Connection) is null
+            && _frontend.Connections.Find(queue.Record.Connection) is null
         );
-        await orphans.Select(queue => _gateway.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
+        await orphans.Select(queue => _frontend.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
         return await _topologyLeader.TidyAsync() && orphans.Count == 0;
     }
 }

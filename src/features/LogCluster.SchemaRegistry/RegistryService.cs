@@ -6,11 +6,11 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Records;
 using LogCluster.Protocol;
+using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.SchemaRegistry.Calls;
 using LogCluster.SchemaRegistry.Log;
 using LogCluster.SchemaRegistry.State;
-using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry;
@@ -39,7 +39,7 @@ public sealed class RegistryService
 
     private readonly MemoryBudget _bodies = new("calls of the registry", 8L * RegistryCall.BodyBytesMax);
     private readonly RegistryContext _node;
-    private readonly SchemaCopy _copy;
+    private readonly SchemaCache _copy;
     private readonly SchemaWriter _writer;
     private readonly ParsedSchemas _parsed;
     private readonly Counter<long>? _calls;

@@ -1,7 +1,7 @@
 using System.Text;
 using LogCluster.Records;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.SchemaFormats;
+using LogCluster.SchemaRegistry.State;
 using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry;

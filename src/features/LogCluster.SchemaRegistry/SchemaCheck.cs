@@ -1,10 +1,10 @@
 using System.Text;
 using LogCluster.Node.Records;
 using LogCluster.Records;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Replication.InSync;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry;
 
@@ -20,7 +20,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
     private static readonly byte[] KeyHeader = Encoding.UTF8.GetBytes(SchemaTag.KeyHeader);
     private static readonly byte[] ValueHeader = Encoding.UTF8.GetBytes(SchemaTag.ValueHeader);
 
-    private Effort _effort = null!;
+    private WorkBudget _effort = null!;
     private (StoredSchema? Stored, Schema? Schema) _parsedOfKeys;
     private (StoredSchema? Stored, Schema? Schema) _parsedOfValues;
     private Dictionary<(SchemaTag, bool), StoredSchema>? _found;
@@ -31,7 +31,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
 
     public RecordError? Check(in RecordBatchView batch, (bool Keys, bool Values) startsAlike)
     {
-        _effort = new(Effort.RequestSteps + Math.Min(Effort.RequestSteps, StepsPerByte * batch.SizeBytes));
+        _effort = new(WorkBudget.RequestSteps + Math.Min(WorkBudget.RequestSteps, StepsPerByte * batch.SizeBytes));
         var isFirstEnough = IsFirstEnough(demand.Key, startsAlike.Keys) && IsFirstEnough(demand.Value, startsAlike.Values);
         using var records = new RecordReader(batch);
         for (var index = 0; records.MoveNext(); index++)

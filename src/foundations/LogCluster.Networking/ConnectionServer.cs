@@ -31,7 +31,7 @@ public sealed partial class ConnectionServer(
     private readonly List<IFrameListener> _listeners = [];
     private readonly List<Task> _acceptLoops = [];
     private readonly Dictionary<Connection, Task> _connections = [];
-    private readonly ConnectionPlaces _places = new();
+    private readonly ConnectionSlots _places = new();
     private volatile ConnectionLimits _limits = limits;
     private ITimer? _sweep;
     private bool _stopping;

@@ -80,7 +80,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
     /// <summary>Parses the schema with all that it refers to. Nothing is fetched. Throws <see cref="SchemaException"/>.</summary>
     /// <param name="find">Returns the target of a reference, or null.</param>
     /// <param name="isNew">A schema that a registry has accepted before may have faults that do not hinder reading.</param>
-    public Schema Parse(Func<SchemaReference, SchemaSource?> find, Effort effort, bool isNew)
+    public Schema Parse(Func<SchemaReference, SchemaSource?> find, WorkBudget effort, bool isNew)
     {
         List<(string Name, string Text)> imports = [];
         AddImports(imports, [], find);

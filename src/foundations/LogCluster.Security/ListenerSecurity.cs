@@ -17,7 +17,7 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
 
     public required FrameRestriction BeforeLogin { get; init; }
 
-    public required GuessThrottle Guesses { get; init; }
+    public required AuthenticationThrottle Guesses { get; init; }
 
     /// <summary>Called for each refusal with the address, the reason, and the <see cref="SaslSession.RefusedUser"/>.</summary>
     public required Action<PeerAddress, string, string?> Refused { get; init; }

@@ -87,7 +87,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// </summary>
     public int BaseSequence { get; init; } = -1;
 
-    public HostRules Rules { get; init; } = HostRules.Right;
+    public HostFailpoints Rules { get; init; } = HostFailpoints.Right;
 
     /// <summary>
     /// Receives every unexpected failure. With a report the host contains failures: a command that throws fails alone, and after any

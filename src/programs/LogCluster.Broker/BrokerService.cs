@@ -213,7 +213,7 @@ internal sealed class BrokerService : IDisposable
         return address;
     }
 
-    private BackupContext CreateBackupContext(OpenPlaces places, CancellationToken stopping) =>
+    private BackupContext CreateBackupContext(OpenRepositories places, CancellationToken stopping) =>
         new()
         {
             Self = _self,

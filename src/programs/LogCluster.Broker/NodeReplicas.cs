@@ -72,7 +72,7 @@ internal sealed partial class NodeReplicas : IDisposable
         Backup = new NodeBackup(node, openStore);
         INodePart[] tiering = Tiering is null ? [] : [Tiering];
         Schemas = new NodeSchemas(node);
-        _parts = [Groups, Transactions, Schemas, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeUpkeep(node, changed, Live)];
+        _parts = [Groups, Transactions, Schemas, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeMaintenance(node, changed, Live)];
     }
 
     public LiveConfig Live { get; }

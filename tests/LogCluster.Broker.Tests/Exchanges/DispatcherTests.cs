@@ -17,7 +17,8 @@ public sealed class DispatcherTests
     private const int CheckAttempts = 2;
 
     [Fact]
-    public void Messages_leave_when_and_where_the_model_says_across_reloads() => Seeds.Pass(random => Run(random, ExchangeRules.Right));
+    public void Messages_leave_when_and_where_the_model_says_across_reloads() =>
+        Seeds.Pass(random => Run(random, ExchangeFailpoints.Right));
 
     [Fact]
     public void The_model_notices_ids_that_are_forgotten_early() => Seeds.Catch(random => Run(random, new ForgetsIdsEarly()));
@@ -25,7 +26,7 @@ public sealed class DispatcherTests
     [Fact]
     public void The_model_notices_cancelled_messages_that_come_back() => Seeds.Catch(random => Run(random, new DropsTombstones()));
 
-    private static void Run(Random random, ExchangeRules rules)
+    private static void Run(Random random, ExchangeFailpoints rules)
     {
         using var log = new StoreLog();
         var hasDeadLetters = random.Next(2) == 0;
@@ -64,7 +65,7 @@ public sealed class DispatcherTests
         void Commit() => exchange.Store.Commit(VersionPrefix.Encode(exchange.State), long.MaxValue);
     }
 
-    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeRules rules, IOutboxes outboxes)
+    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeFailpoints rules, IOutboxes outboxes)
     {
         var overrides = TopicConfigs
             .NoOverrides.Add("exchange.type", "fanout")
@@ -178,12 +179,12 @@ public sealed class DispatcherTests
         }
     }
 
-    private sealed class ForgetsIdsEarly : ExchangeRules
+    private sealed class ForgetsIdsEarly : ExchangeFailpoints
     {
         public override bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs - 1;
     }
 
-    private sealed class DropsTombstones : ExchangeRules
+    private sealed class DropsTombstones : ExchangeFailpoints
     {
         public override bool MayDropTombstones(bool hasOlderRuns) => true;
     }

@@ -1,8 +1,8 @@
 using System.Reflection.Metadata;
 using System.Reflection.PortableExecutable;
 using LogCluster.Amqp;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Records;
 using LogCluster.QueueService;
 using LogCluster.Replication.InSync;
@@ -42,7 +42,7 @@ public sealed class GuardedMembersTests
         ["TopicService"] = ["CreateAsync", "CreateMissingAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
-        ["Gateway"] = ["Connections", "Node", "Topology"],
+        ["QueueFrontend"] = ["Connections", "Node", "Topology"],
         ["WriterTable"] = [],
         ["NodeLinks"] = [],
         ["Attachment"] = [],

@@ -15,17 +15,17 @@ public sealed class DeclaredWindowTests
 {
     [Fact]
     public void Consumers_and_members_get_what_the_model_gives_them_across_fail_overs() =>
-        Seeds.Pass(random => new Comparison(random, QueueRules.Right).Run());
+        Seeds.Pass(random => new Comparison(random, QueueFailpoints.Right).Run());
 
     [Fact]
     public void The_model_notices_a_delivery_beyond_the_stored_mark() =>
-        Seeds.Catch(random => new Comparison(random, new MistakenQueueRules.IgnoresMarks()).Run());
+        Seeds.Catch(random => new Comparison(random, new InjectedQueueBugs.IgnoresMarks()).Run());
 
     [Fact]
     public void The_model_notices_an_attempt_too_few() =>
-        Seeds.Catch(random => new Comparison(random, new MistakenQueueRules.OneAttemptLess()).Run());
+        Seeds.Catch(random => new Comparison(random, new InjectedQueueBugs.OneAttemptLess()).Run());
 
-    private sealed class Comparison(Random random, QueueRules rules) : IQueueObserver
+    private sealed class Comparison(Random random, QueueFailpoints rules) : IQueueObserver
     {
         private const string Member = "member";
 

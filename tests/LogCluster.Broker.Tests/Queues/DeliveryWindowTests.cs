@@ -11,7 +11,7 @@ public sealed class DeliveryWindowTests
 {
     [Fact]
     public void A_window_delivers_what_the_model_delivers_across_fail_overs() =>
-        Seeds.Pass(random => new Comparison(random, QueueRules.Right).Run());
+        Seeds.Pass(random => new Comparison(random, QueueFailpoints.Right).Run());
 
     [Fact]
     public void The_model_notices_keys_that_overtake() => Seeds.Catch(random => new Comparison(random, new KeysOvertake()).Run());
@@ -20,7 +20,7 @@ public sealed class DeliveryWindowTests
     public void The_model_notices_deliveries_that_are_not_stored() =>
         Seeds.Catch(random => new Comparison(random, new DeliveriesNotStored()).Run());
 
-    private sealed class Comparison(Random random, QueueRules rules) : IQueueObserver
+    private sealed class Comparison(Random random, QueueFailpoints rules) : IQueueObserver
     {
         private readonly QueueSettings _settings = new()
         {
@@ -260,12 +260,12 @@ public sealed class DeliveryWindowTests
         public long UntilMs { get; set; }
     }
 
-    private sealed class KeysOvertake : QueueRules
+    private sealed class KeysOvertake : QueueFailpoints
     {
         public override bool WaitsForEarlierOfKey => false;
     }
 
-    private sealed class DeliveriesNotStored : QueueRules
+    private sealed class DeliveriesNotStored : QueueFailpoints
     {
         public override bool StoresDeliveries => false;
     }

@@ -20,7 +20,7 @@ public sealed class ShipperTests
     private static readonly ImmutableList<int> All = [.. Enumerable.Range(0, RecordCount)];
 
     [Fact]
-    public void Each_record_arrives_once_and_in_order_or_is_taken_back() => Seeds.Pass(random => Compare(random, ShippingRules.Right));
+    public void Each_record_arrives_once_and_in_order_or_is_taken_back() => Seeds.Pass(random => Compare(random, ShippingFailpoints.Right));
 
     [Fact]
     public void The_model_notices_new_sequences_after_a_fail_over() => Seeds.Catch(random => Compare(random, new ForgetsSequences()));
@@ -40,13 +40,13 @@ public sealed class ShipperTests
         var random = new Random(1);
         var target = new Target(random, oldName, error);
         var stored = new Shipment(Old, [new(0, [RecordOf(0)], ProducerId: 1_000)], imageOffset);
-        var source = Ship(random, new(All, [0], stored, []), target, ShippingRules.Right);
+        var source = Ship(random, new(All, [0], stored, []), target, ShippingFailpoints.Right);
         Assert.Equal(isGone ? 0 : RecordCount, source.Left.Count);
         Assert.Equal(isGone ? null : stored, source.InFlight);
         Assert.Equal(isGone, target.Arrived.Concat(source.TakenBack).Contains(0));
     }
 
-    private static void Compare(Random random, ShippingRules rules)
+    private static void Compare(Random random, ShippingFailpoints rules)
     {
         var target = new Target(random);
         var source = Ship(random, new(All, [], null, []), target, rules);
@@ -57,7 +57,7 @@ public sealed class ShipperTests
     }
 
     /// <summary>Lets one leader after the other ship, and returns what is stored at the end.</summary>
-    private static SourceState Ship(Random random, SourceState stored, Target target, ShippingRules rules)
+    private static SourceState Ship(Random random, SourceState stored, Target target, ShippingFailpoints rules)
     {
         var world = new SimulatedWorld(random.Next());
         var node = world.AddNode("leader");
@@ -194,12 +194,12 @@ public sealed class ShipperTests
         }
     }
 
-    private sealed class ForgetsSequences : ShippingRules
+    private sealed class ForgetsSequences : ShippingFailpoints
     {
         public override bool RepeatsSequences => false;
     }
 
-    private sealed class IgnoresErrors : ShippingRules
+    private sealed class IgnoresErrors : ShippingFailpoints
     {
         public override bool IsDelivered(ErrorCode result) => result is ErrorCode.None or ErrorCode.RequestTimedOut;
     }

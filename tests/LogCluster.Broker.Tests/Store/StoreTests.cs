@@ -61,7 +61,7 @@ public sealed class StoreTests
         }
     }
 
-    private static void RunTree(Random random, StoreRules rules)
+    private static void RunTree(Random random, StoreFailpoints rules)
     {
         using var log = new StoreLog();
         var tree = new SortedTree("t", log.Lead(), [], rules) { IsHashed = random.Next(2) == 0 };
@@ -77,7 +77,7 @@ public sealed class StoreTests
         }
     }
 
-    private static void RunStore(Random random, StoreRules rules)
+    private static void RunStore(Random random, StoreFailpoints rules)
     {
         using var log = new StoreLog();
         var store = new LogStore(log.Lead(), rules);
@@ -149,19 +149,19 @@ public sealed class StoreTests
 
     private static string? TextOf(ReadOnlyMemory<byte>? value) => value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null;
 
-    private sealed class Right : StoreRules;
+    private sealed class Right : StoreFailpoints;
 
-    private sealed class DropsTombstones : StoreRules
+    private sealed class DropsTombstones : StoreFailpoints
     {
         public override bool MayDropTombstones(bool hasOlderRuns) => true;
     }
 
-    private sealed class MergesMissTrims : StoreRules
+    private sealed class MergesMissTrims : StoreFailpoints
     {
         public override bool TrimsMerges => false;
     }
 
-    private sealed class ForgetsTrims : StoreRules
+    private sealed class ForgetsTrims : StoreFailpoints
     {
         public override bool LogsTrims => false;
     }

@@ -30,7 +30,7 @@ public sealed class FormatTests
             Assert.Throws<TooCostlyException>(() => Quoted("JSON", one.Schema).Validate(Encoding.UTF8.GetBytes(one.Value), new()))
         );
 
-        var effort = new Effort();
+        var effort = new WorkBudget();
         Quoted("AVRO", $"{{'type':'record','name':'R','fields':[{{'name':'{new string('a', 400)}','type':'null'}}]}}")
             .Validate(default, effort);
         Assert.InRange(effort.StepsSpent, 1, 100);

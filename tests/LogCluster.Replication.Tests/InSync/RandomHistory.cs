@@ -20,7 +20,7 @@ internal sealed class RandomHistory : IDisposable
     private readonly List<(ReplicaNode Node, Partition Life, InSyncProposal Proposal, AlterPartitionResult Answer)> _lateDecisions = [];
     private int _values;
 
-    public RandomHistory(int seed, InSyncRules rules)
+    public RandomHistory(int seed, InSyncFailpoints rules)
     {
         _random = new Random(seed);
         _cluster = new ReplicaCluster(minInSyncReplicas: 2, rules, seed);

@@ -30,7 +30,7 @@ internal sealed class ReplicaNode : IDisposable
         ReferenceController controller,
         FakeTimeProvider time,
         PartitionSettings settings,
-        InSyncRules rules,
+        InSyncFailpoints rules,
         int diskSeed = 0
     )
     {

@@ -7,7 +7,7 @@ namespace LogCluster.Replication.Tests.Quorum;
 
 public sealed class VoterSetTests
 {
-    private static readonly QuorumRules Rules = QuorumRules.Right;
+    private static readonly QuorumFailpoints Rules = QuorumFailpoints.Right;
 
     private static ReplicaKey Key(int id, int directory = 0) => new(new NodeId(id), new Uuid((ulong)directory));
 

@@ -57,7 +57,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public MemoryBudget LoginBudget { get; } = new("logins", 1 << 20);
 
-    public GuessThrottle Guesses { get; }
+    public AuthenticationThrottle Guesses { get; }
 
     public PeerAddress Address { get; }
 

@@ -14,8 +14,8 @@ public static class AmqpScenario
 {
     private const string ForeignTopic = AmqpApplication.ForeignTopic;
 
-    public static IReadOnlyDictionary<string, AmqpRules> Mistakes { get; } =
-        new Dictionary<string, AmqpRules>
+    public static IReadOnlyDictionary<string, AmqpFailpoints> Mistakes { get; } =
+        new Dictionary<string, AmqpFailpoints>
         {
             ["confirms-failed-writes"] = new() { ConfirmsOnlyCommitted = false },
             ["retries-as-a-new-producer"] = new() { RetriesIdempotently = false },
@@ -38,7 +38,7 @@ public static class AmqpScenario
         var trims = seed % 3 == 0;
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
         var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work-queue" };
-        var rules = mistake is null ? AmqpRules.Right : Mistakes[mistake];
+        var rules = mistake is null ? AmqpFailpoints.Right : Mistakes[mistake];
         var workload = AmqpApplication.CreateCluster(world, new() { Amqp = rules }, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, ordered, work, trims))

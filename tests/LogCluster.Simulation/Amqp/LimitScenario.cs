@@ -5,7 +5,7 @@ using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;
-using static LogCluster.Simulation.Queues.MistakenQueueRules;
+using static LogCluster.Simulation.Queues.InjectedQueueBugs;
 
 namespace LogCluster.Simulation.Amqp;
 

@@ -10,7 +10,7 @@ internal static class ArchiveAudit
     public static async Task<long> ChoosePointAsync(SimulatedWorld world, SimulatedNode machine)
     {
         using var store = world.Bucket.Open(machine);
-        var place = new BackupPlace(BucketAddress.Parse(BackupScenario.Address, ""), store, machine.Time, CancellationToken.None);
+        var place = new BackupRepository(BucketAddress.Parse(BackupScenario.Address, ""), store, machine.Time, CancellationToken.None);
         var (archive, _) = (await place.FindBackupsAsync()).Single();
         var complete = new List<long>();
         foreach (var name in await archive.ListPointsAsync())

@@ -16,7 +16,7 @@ public static class BackupScenario
 
     private static readonly TimeSpan WorkMax = TimeSpan.FromMinutes(20);
 
-    private static readonly SortedDictionary<string, BackupRules> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, BackupFailpoints> All = new(StringComparer.Ordinal)
     {
         ["reads-progress-after-the-marks"] = new() { ReadsProgressFirst = false },
         ["does-not-wait-for-markers"] = new() { WaitsForMarkers = false },
@@ -32,7 +32,7 @@ public static class BackupScenario
             new SimulatedWorld(seed) { KeepTrace = keepTrace },
             new SimulatedWorld(seed + 1_000_000) { KeepTrace = keepTrace }
         );
-        var (rules, ledger) = (mistake is null ? BackupRules.Right : All[mistake], new BackupLedger());
+        var (rules, ledger) = (mistake is null ? BackupFailpoints.Right : All[mistake], new BackupLedger());
         var violation = SimulationResult.ViolationOf(seed, () =>
         {
             BackUp(ClusterIn(source, rules), ledger);
@@ -57,7 +57,7 @@ public static class BackupScenario
     /// <summary>
     /// Both clusters have the same cluster id and the same address for their backups. No clock jumps: a point has a time.
     /// </summary>
-    private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupRules rules)
+    private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupFailpoints rules)
     {
         var workload = MessageScenario.Create(
             world,

@@ -84,24 +84,24 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterMistake OfRules(TieringRules rules) => new() { Probe = _ => new NodeProbe { Tiering = rules } };
+    private static ClusterMistake OfRules(TieringFailpoints rules) => new() { Probe = _ => new NodeProbe { Tiering = rules } };
 
-    private sealed class CountsUnfinishedCopies : TieringRules
+    private sealed class CountsUnfinishedCopies : TieringFailpoints
     {
         public override bool Counts(RemoteSegment segment) => segment.State is SegmentState.CopyStarted or SegmentState.CopyFinished;
     }
 
-    private sealed class IgnoresEpochs : TieringRules
+    private sealed class IgnoresEpochs : TieringFailpoints
     {
         public override long SharedEndOffset(RemoteSegment segment, IReadOnlyList<EpochStart> history) => segment.EndOffset;
     }
 
-    private sealed class SeeksAbortsInOneSegment : TieringRules
+    private sealed class SeeksAbortsInOneSegment : TieringFailpoints
     {
         public override bool SeeksAbortsInLaterSegments => false;
     }
 
-    private sealed class SweepsAtOnce : TieringRules
+    private sealed class SweepsAtOnce : TieringFailpoints
     {
         public override int AbandonedAfterIntervals => 0;
     }

@@ -95,68 +95,68 @@ public static class ClusterMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class RespondsBeforeCommit : HostRules
+    private sealed class RespondsBeforeCommit : HostFailpoints
     {
         public override long ReplyAfter(long dependsOnOffset) => 0;
     }
 
-    private sealed class KeepsState : HostRules
+    private sealed class KeepsState : HostFailpoints
     {
         public override bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) => false;
     }
 
-    private sealed class SkipsReplay : HostRules
+    private sealed class SkipsReplay : HostFailpoints
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
 
-    private sealed class WaitsForNoReplica : InSyncRules
+    private sealed class WaitsForNoReplica : InSyncFailpoints
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => false;
     }
 
-    private sealed class NeedsOneInSync : InSyncRules
+    private sealed class NeedsOneInSync : InSyncFailpoints
     {
         public override int EffectiveMinInSync(int configured, int replicaCount) => 1;
     }
 
-    private sealed class AcceptsAnyEpoch : InSyncRules
+    private sealed class AcceptsAnyEpoch : InSyncFailpoints
     {
         public override ErrorCode CheckEpoch(LeaderEpoch asked, LeaderEpoch current) => ErrorCode.None;
     }
 
-    private sealed class WaitsForReplicasOutOfSync : InSyncRules
+    private sealed class WaitsForReplicasOutOfSync : InSyncFailpoints
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => !mayBeMember;
     }
 
-    private sealed class ShrinksAtOnce : InSyncRules
+    private sealed class ShrinksAtOnce : InSyncFailpoints
     {
         public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
             pending?.Contains(broker) ?? isCommitted;
     }
 
-    private sealed class JoinsAtOnce : InSyncRules
+    private sealed class JoinsAtOnce : InSyncFailpoints
     {
         public override bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) => true;
     }
 
-    private sealed class IgnoresEpochs : InSyncRules
+    private sealed class IgnoresEpochs : InSyncFailpoints
     {
         public override OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) => null;
     }
 
-    private sealed class NeverTruncates : InSyncRules
+    private sealed class NeverTruncates : InSyncFailpoints
     {
         public override long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) => long.MaxValue;
     }
 
-    private sealed class RepairsNothing : InSyncRules
+    private sealed class RepairsNothing : InSyncFailpoints
     {
         public override bool IsRepaired(long copiedUpTo, long endOffset) => true;
     }
 
-    private sealed class FollowerCommitsAll : InSyncRules
+    private sealed class FollowerCommitsAll : InSyncFailpoints
     {
         public override long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => ownEndOffset;
     }
@@ -167,11 +167,11 @@ internal sealed record ClusterMistake
 {
     public static ClusterMistake None { get; } = new();
 
-    public static ClusterMistake OfRules(InSyncRules rules) =>
+    public static ClusterMistake OfRules(InSyncFailpoints rules) =>
         new() { Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } } };
 
-    public static ClusterMistake OfHost(HostRules rules) =>
-        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
+    public static ClusterMistake OfHost(HostFailpoints rules) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostFailpoints = rules } } };
 
     /// <summary>Returns the probe for a node id.</summary>
     public Func<int, NodeProbe> Probe { get; init; } = _ => new NodeProbe();

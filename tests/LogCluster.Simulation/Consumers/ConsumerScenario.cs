@@ -22,7 +22,7 @@ public static class ConsumerScenario
     private static readonly TimeSpan WorkMax = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(90);
 
-    /// <param name="mistake">A name from <see cref="MistakenMemberRules"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="InjectedMemberBugs"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, mistake, keepTrace, hasGateways: false);
 
@@ -35,7 +35,7 @@ public static class ConsumerScenario
             world,
             history,
             PlanOf(world.Random, memberCount, hasGateways),
-            MistakenMemberRules.Find(mistake)
+            InjectedMemberBugs.Find(mistake)
         );
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, ledger, memberCount));

@@ -14,7 +14,7 @@ public static class GroupMistakeList
     private const int OffsetAt = sizeof(short);
 
     private static readonly SortedDictionary<string, GroupMistake> All = new(
-        MistakenGroupRules.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
+        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
         StringComparer.Ordinal
     )
     {
@@ -42,7 +42,7 @@ public static class GroupMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class SkipsReplay : HostRules
+    private sealed class SkipsReplay : HostFailpoints
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
@@ -80,9 +80,9 @@ internal sealed record GroupMistake
 
     public NodeProbe Probe { get; init; } = new();
 
-    public static GroupMistake OfRules(GroupRules rules) =>
+    public static GroupMistake OfRules(GroupFailpoints rules) =>
         new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    public static GroupMistake OfHost(HostRules rules) =>
-        new() { Probe = new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
+    public static GroupMistake OfHost(HostFailpoints rules) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { HostFailpoints = rules } } };
 }

@@ -19,7 +19,7 @@ public static class QueueScenario
     internal const string Topic = "jobs";
     private const string DeadLetters = "dlq.jobs";
 
-    /// <param name="mistake">A name from <see cref="MistakenQueueRules"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="InjectedQueueBugs"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, mistake, keepTrace, hasGateways: false);
 
@@ -32,7 +32,7 @@ public static class QueueScenario
         };
         var workload = MessageScenario.Create(
             world,
-            new() { Queues = MistakenQueueRules.Find(mistake) },
+            new() { Queues = InjectedQueueBugs.Find(mistake) },
             [Topic, DeadLetters],
             // A broker cannot tell a worker that the network cuts off from one that fails.
             excluded: ledger.HasFlawlessWorkers ? [ClusterFault.BadNetwork, ClusterFault.BrokenConnections] : [],

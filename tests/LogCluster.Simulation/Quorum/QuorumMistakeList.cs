@@ -10,8 +10,8 @@ public static class QuorumMistakeList
     private static readonly SortedDictionary<string, QuorumMistake> All = new(StringComparer.Ordinal)
     {
         ["votes-twice-in-an-epoch"] = new(new VotesTwice()),
-        ["forgets-its-vote"] = new(QuorumRules.Right) { ForgetsElectionState = true },
-        ["acknowledges-before-the-flush"] = new(QuorumRules.Right) { SkipsFlushes = true },
+        ["forgets-its-vote"] = new(QuorumFailpoints.Right) { ForgetsElectionState = true },
+        ["acknowledges-before-the-flush"] = new(QuorumFailpoints.Right) { SkipsFlushes = true },
         ["votes-for-a-shorter-log"] = new(new VotesForShorterLog()),
         ["commits-an-older-epoch-by-count"] = new(new CommitsOlderEpoch()),
         ["no-truncation-check"] = new(new NoTruncationCheck()),
@@ -32,72 +32,72 @@ public static class QuorumMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class VotesTwice : QuorumRules
+    private sealed class VotesTwice : QuorumFailpoints
     {
         public override bool IsVoteFree(ElectionState election, ReplicaKey candidate) => election.Leader == NodeId.None;
     }
 
-    private sealed class VotesForShorterLog : QuorumRules
+    private sealed class VotesForShorterLog : QuorumFailpoints
     {
         public override bool IsUpToDate(OffsetAndEpoch candidate, OffsetAndEpoch own) => true;
     }
 
-    private sealed class CommitsOlderEpoch : QuorumRules
+    private sealed class CommitsOlderEpoch : QuorumFailpoints
     {
         public override bool IsOfEpoch(long offset, long epochStartOffset) => true;
     }
 
-    private sealed class NoTruncationCheck : QuorumRules
+    private sealed class NoTruncationCheck : QuorumFailpoints
     {
         public override OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) => null;
     }
 
-    private sealed class TruncatesByOffset : QuorumRules
+    private sealed class TruncatesByOffset : QuorumFailpoints
     {
         public override long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) => diverging.Offset;
     }
 
-    private sealed class ElectedByMinority : QuorumRules
+    private sealed class ElectedByMinority : QuorumFailpoints
     {
         public override bool IsElected(CampaignRole campaign) => campaign.GrantedCount >= campaign.Voters.MajorityCount - 1;
     }
 
-    private sealed class CommitsWithMinority : QuorumRules
+    private sealed class CommitsWithMinority : QuorumFailpoints
     {
         public override long MajorityOffset(IReadOnlyList<long> endOffsets, int majorityCount) =>
             base.MajorityOffset(endOffsets, Math.Max(1, majorityCount - 1));
     }
 
-    private sealed class CountsUnflushed : QuorumRules
+    private sealed class CountsUnflushed : QuorumFailpoints
     {
         public override long OwnEndOffset(long flushedOffset, long endOffset) => endOffset;
     }
 
-    private sealed class ChangesVotersAtOnce : QuorumRules
+    private sealed class ChangesVotersAtOnce : QuorumFailpoints
     {
         public override bool MayChangeVoters(long latestVotersOffset, long highWatermark, long epochStartOffset) => true;
     }
 
-    private sealed class WipedDiskVotes : QuorumRules
+    private sealed class WipedDiskVotes : QuorumFailpoints
     {
         public override bool IsAddressee(ReplicaKey addressed, ReplicaKey self) => addressed.Id == self.Id;
     }
 
-    private sealed class ForgetsWhatItLost : QuorumRules
+    private sealed class ForgetsWhatItLost : QuorumFailpoints
     {
         public override OffsetAndEpoch? LostEnd(LogOutline log) => null;
     }
 
-    private sealed class KeepsLeading : QuorumRules
+    private sealed class KeepsLeading : QuorumFailpoints
     {
         public override bool LeadsAfterRestart(ElectionState election, ReplicaKey self) => true;
     }
 }
 
 /// <summary>A mistake in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
-internal sealed record QuorumMistake(QuorumRules Rules)
+internal sealed record QuorumMistake(QuorumFailpoints Rules)
 {
-    public static QuorumMistake None { get; } = new(QuorumRules.Right);
+    public static QuorumMistake None { get; } = new(QuorumFailpoints.Right);
 
     /// <summary>A crash loses the vote and the epoch.</summary>
     public bool ForgetsElectionState { get; init; }

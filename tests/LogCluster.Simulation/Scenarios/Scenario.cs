@@ -26,9 +26,9 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
             [.. MistakeList.All.Select(mistake => mistake.Name)]
         ),
         new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
-        new("consumers", ConsumerScenario.Run, [.. MistakenMemberRules.Names]),
-        new("queues", QueueScenario.Run, [.. MistakenQueueRules.Names]),
-        new("exchanges", ExchangeScenario.Run, [.. MistakenExchangeRules.Names]),
+        new("consumers", ConsumerScenario.Run, [.. InjectedMemberBugs.Names]),
+        new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
+        new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes.Keys]),
         new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),

@@ -39,10 +39,10 @@ public static class TransactionMistakeList
         ["coordinator-answers-before-the-high-watermark"] = OfSettings(settings =>
             settings with
             {
-                HostRules = new RespondsBeforeCommit(),
+                HostFailpoints = new RespondsBeforeCommit(),
             }
         ),
-        ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostRules = new SkipsReplay() }),
+        ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostFailpoints = new SkipsReplay() }),
         ["some-markers-are-never-sent"] = new() { Probe = _ => new NodeProbe { Markers = sender => new SendsSome(sender) } },
         ["late-batches-begin-a-transaction"] = new() { Settings = [("transaction.partition.verification.enable", "false")] },
         ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
@@ -64,9 +64,9 @@ public static class TransactionMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private static ClusterMistake OfRules(TransactionRules rules) => OfSettings(settings => settings with { Rules = rules });
+    private static ClusterMistake OfRules(TransactionFailpoints rules) => OfSettings(settings => settings with { Rules = rules });
 
-    private static ClusterMistake OfGroups(GroupRules rules) =>
+    private static ClusterMistake OfGroups(GroupFailpoints rules) =>
         new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
     private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
@@ -92,67 +92,67 @@ public static class TransactionMistakeList
     /// <summary>A log that does not say which parts of transactions it accepts.</summary>
     private sealed class UncheckedLog(IReplicatedLog log) : ForwardingLog(log);
 
-    private sealed class RespondsBeforeCommit : HostRules
+    private sealed class RespondsBeforeCommit : HostFailpoints
     {
         public override long ReplyAfter(long dependsOnOffset) => 0;
     }
 
-    private sealed class SkipsReplay : HostRules
+    private sealed class SkipsReplay : HostFailpoints
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
 
-    private sealed class AcceptsAnyEpoch : TransactionRules
+    private sealed class AcceptsAnyEpoch : TransactionFailpoints
     {
         public override bool IsCurrent(short epoch, short current) => true;
     }
 
-    private sealed class BeginsAtOnce : TransactionRules
+    private sealed class BeginsAtOnce : TransactionFailpoints
     {
         public override bool MayBegin(Transaction last) => true;
     }
 
-    private sealed class CompletesWithOneMarker : TransactionRules
+    private sealed class CompletesWithOneMarker : TransactionFailpoints
     {
         public override bool IsComplete(int unmarkedCount) => true;
     }
 
-    private sealed class AcceptsAnyOutcome : TransactionRules
+    private sealed class AcceptsAnyOutcome : TransactionFailpoints
     {
         public override bool IsSameOutcome(bool isCommit, bool wasCommit) => true;
     }
 
-    private sealed class KeepsEpoch : TransactionRules
+    private sealed class KeepsEpoch : TransactionFailpoints
     {
         public override short EpochAfter(short epoch) => epoch;
     }
 
-    private sealed class NeverTimesOut : TransactionRules
+    private sealed class NeverTimesOut : TransactionFailpoints
     {
         public override bool HasTimedOut(Transaction transaction, long openMs) => false;
     }
 
-    private sealed class NeverExhausted : TransactionRules
+    private sealed class NeverExhausted : TransactionFailpoints
     {
         public override bool IsExhausted(short epoch) => false;
     }
 
-    private sealed class SendsMarkersOnce : TransactionRules
+    private sealed class SendsMarkersOnce : TransactionFailpoints
     {
         public override bool MustSendAgain(Transaction transaction) => false;
     }
 
-    private sealed class ReadsToHighWatermark : InSyncRules
+    private sealed class ReadsToHighWatermark : InSyncFailpoints
     {
         public override long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) => highWatermark;
     }
 
-    private sealed class AcceptsAnyGeneration : GroupRules
+    private sealed class AcceptsAnyGeneration : GroupFailpoints
     {
         public override bool IsCurrent(int generation, int current) => true;
     }
 
-    private sealed class ExpiresPendingOffsets : GroupRules
+    private sealed class ExpiresPendingOffsets : GroupFailpoints
     {
         public override bool MayExpireBeside(bool hasPending) => true;
     }

@@ -14,7 +14,7 @@ namespace LogCluster.Amqp.Connections;
 internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
 {
     /// <summary>After its last frame, the node waits so long for the client to close the socket.</summary>
-    private const int FarewellMs = 3_000;
+    private const int CloseTimeoutMs = 3_000;
 
     /// <summary>A client learns that it is blocked when its publishes have not moved for so long. A fail-over is shorter.</summary>
     private const int BlockedAfterMs = 3_000;
@@ -33,9 +33,9 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     private bool _isCleanedUp;
     private bool _isDisconnected;
 
-    public AmqpConnection(Gateway gateway, Connection connection, SessionTerms terms)
+    public AmqpConnection(QueueFrontend frontend, Connection connection, SessionTerms terms)
     {
-        _session = new(gateway, connection, terms, this);
+        _session = new(frontend, connection, terms, this);
         _receive = method => Receive((ClientMethod)method!);
         Reader = new(_session, method => _session.Strand.Post(_receive, method));
     }
@@ -53,7 +53,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     {
         var opened = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Node.Metrics?.Connections.Add(1);
-        _session.Gateway.Connections.Add(_session.Id, this);
+        _session.QueueFrontend.Connections.Add(_session.Id, this);
         _session.Strand.Post(() => _ = GuardAsync(OpenAsync, then: opened.SetResult));
         return opened.Task;
     }
@@ -94,7 +94,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         if (!_session.IsForced && !_isDisconnected)
             _session.Log(reason);
         FrameWriter.Close(_session.Output.Buffer, channel: 0, reason);
-        SayFarewell();
+        SendPendingClose();
         _session.Waits.Abandon();
         End();
     }
@@ -105,9 +105,9 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     public void Release(ClientMethod method)
     {
         if (method is not ClientMethod.Publish publish)
-            _session.Inflow.ReleaseMethod(method.MemoryBytes);
+            _session.InboundLimiter.ReleaseMethod(method.MemoryBytes);
         else if (!publish.Message.Bytes.IsEmpty)
-            _session.Inflow.Drop(publish.Message);
+            _session.InboundLimiter.Drop(publish.Message);
     }
 
     public void OnTurnBeginning() => _session.BeginTurn();
@@ -118,9 +118,9 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         if (!_isDisconnected)
             Watch(publishWaitsSinceMs);
         _session.Waits.Check();
-        _session.Inflow.Flush();
+        _session.InboundLimiter.Flush();
         _session.Output.Flush();
-        _session.Outflow.Flush(_session.Output.UnsentBytes);
+        _session.OutboundLimiter.Flush(_session.Output.UnsentBytes);
         _session.EndTurn();
         if (_isDisconnected && _isCleanedUp)
             _session.Stop();
@@ -221,13 +221,13 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     private void Watch(long publishWaitsSinceMs)
     {
         var monotonicMs = Node.MonotonicMs;
-        var stuckSinceMs = Math.Min(publishWaitsSinceMs, _session.Inflow.WaitingSinceMs);
+        var stuckSinceMs = Math.Min(publishWaitsSinceMs, _session.InboundLimiter.WaitingSinceMs);
         SetBlocked(stuckSinceMs <= monotonicMs - BlockedAfterMs && !_session.IsEnding);
         if (monotonicMs >= _heartbeatAtMs)
             Beat(monotonicMs);
-        if (Reader.ContentDueMs <= monotonicMs && _session.Inflow.WaitingSinceMs == long.MaxValue)
+        if (Reader.ContentDueMs <= monotonicMs && _session.InboundLimiter.WaitingSinceMs == long.MaxValue)
             Close(new(ReplyCode.FrameError, "the body of a message has stopped arriving"));
-        if (_session.Outflow.IsInTheWay)
+        if (_session.OutboundLimiter.IsInTheWay)
             Close(new(ReplyCode.ResourceError, "the client does not read, and others wait for the memory of its messages"));
         // A receiving loop that waits does not notice the end of its socket.
         if (monotonicMs >= _disconnectAtMs || (_isBlocked && _session.Connection.IsAbandoned))
@@ -249,7 +249,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         if (_session.Output.UnsentBytes == 0)
             new FrameWriter(_session.Output.Buffer, FrameType.Heartbeat, channel: 0).End();
         var hasHeard = Reader.TakeHeard();
-        _silentHalves = hasHeard || _session.Inflow.WaitingSinceMs != long.MaxValue ? 0 : _silentHalves + 1;
+        _silentHalves = hasHeard || _session.InboundLimiter.WaitingSinceMs != long.MaxValue ? 0 : _silentHalves + 1;
         if (_silentHalves < SilentHalvesMax)
             return;
         _session.Log(new(ReplyCode.ConnectionForced, "missed heartbeats from client"));
@@ -287,20 +287,20 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         await _session.Waits.ForeverAsync(() => _lines.Count == 0);
         await _session.DeleteExclusiveQueuesAsync();
         _session.Output.Method(0, MethodId.ConnectionCloseOk).End();
-        SayFarewell();
+        SendPendingClose();
     }
 
     private void OnCleanedUp()
     {
         _isCleanedUp = true;
-        _session.Gateway.Connections.Remove(_session.Id);
+        _session.QueueFrontend.Connections.Remove(_session.Id);
         Node.Metrics?.Connections.Add(-1);
     }
 
-    private void SayFarewell()
+    private void SendPendingClose()
     {
         _session.Output.Shut();
-        _disconnectAtMs = Math.Min(_disconnectAtMs, Node.MonotonicMs + FarewellMs);
+        _disconnectAtMs = Math.Min(_disconnectAtMs, Node.MonotonicMs + CloseTimeoutMs);
     }
 
     private async Task GuardAsync(Func<Task> work, Action then)

@@ -8,8 +8,8 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>AMQP 0-9-1 for the listeners of a node.</summary>
-/// <param name="openGateway">Called for each client that has logged in. Null if the node cannot serve it now.</param>
-internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGateway) : ISessionProtocol
+/// <param name="openFrontend">Called for each client that has logged in. Null if the node cannot serve it now.</param>
+internal sealed class AmqpProtocol(AmqpContext node, Func<Task<QueueFrontend?>> openFrontend) : ISessionProtocol
 {
     public Framing Framing { get; } = new AmqpFraming();
 
@@ -17,13 +17,14 @@ internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGa
     public bool PrecedesLogin(PooledBuffer frame) =>
         frame.Span is [not (byte)FrameType.Body, _, _, _, _, _, _, _] or [(byte)FrameType.Method, 0, 0, _, _, _, _, 0, 10, 0, 11, ..];
 
-    public IFrameSession Open(Connection connection) => new Receiver(connection, node, RequireGatewayAsync);
+    public IFrameSession Open(Connection connection) => new Receiver(connection, node, RequireFrontendAsync);
 
-    private async Task<Gateway> RequireGatewayAsync() => await openGateway() ?? throw new IOException("The node cannot serve AMQP now.");
+    private async Task<QueueFrontend> RequireFrontendAsync() =>
+        await openFrontend() ?? throw new IOException("The node cannot serve AMQP now.");
 
-    private sealed class Receiver(Connection connection, AmqpContext node, Func<Task<Gateway>> openGateway) : IFrameSession
+    private sealed class Receiver(Connection connection, AmqpContext node, Func<Task<QueueFrontend>> openFrontend) : IFrameSession
     {
-        private readonly Handshake _handshake = new(connection, node, openGateway);
+        private readonly Handshake _handshake = new(connection, node, openFrontend);
         private readonly ITimer _deadline = node.Time.CreateTimer(
             _ => connection.Dispose(),
             null,
@@ -66,7 +67,7 @@ internal sealed class AmqpProtocol(AmqpContext node, Func<Task<Gateway?>> openGa
             if (await _handshake.ReadAsync(frame) is not { } terms)
                 return;
             _deadline.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-            _open = new(await openGateway(), connection, terms);
+            _open = new(await openFrontend(), connection, terms);
             await _open.PostOpenAsync();
         }
     }

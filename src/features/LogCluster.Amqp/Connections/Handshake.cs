@@ -14,8 +14,8 @@ namespace LogCluster.Amqp.Connections;
 /// Takes a client from the protocol header to connection.open (section 2.2.4). Any other frame ends the connection with an
 /// <see cref="IOException"/>, so a stranger costs one frame of memory. It runs on the receiving loop.
 /// </summary>
-/// <param name="openGateway">Called after the login. Throws if the node cannot serve AMQP now.</param>
-internal sealed class Handshake(Connection connection, AmqpContext node, Func<Task<Gateway>> openGateway)
+/// <param name="openFrontend">Called after the login. Throws if the node cannot serve AMQP now.</param>
+internal sealed class Handshake(Connection connection, AmqpContext node, Func<Task<QueueFrontend>> openFrontend)
 {
     public const string ClusterName = "LogCluster";
 
@@ -169,7 +169,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     {
         try
         {
-            await new VirtualHostRights(await openGateway(), connection.Caller).RequireToOpenAsync(virtualHost, connection.Closing);
+            await new VirtualHostPermissions(await openFrontend(), connection.Caller).RequireToOpenAsync(virtualHost, connection.Closing);
         }
         catch (AmqpException e)
         {
@@ -185,7 +185,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
         if (outcome == LoginOutcome.Admitted || (outcome == LoginOutcome.NotRequired && credentials == (Guest, Guest)))
             return UserOf(connection.Caller);
         if (outcome == LoginOutcome.Withheld)
-            throw new IOException(GuessThrottle.Refusal);
+            throw new IOException(AuthenticationThrottle.Refusal);
         if (outcome == LoginOutcome.NotRequired)
         {
             var reason = credentials is null

@@ -8,7 +8,7 @@ namespace LogCluster.Amqp.Connections;
 
 /// <summary>
 /// Turns the frames of an open connection into methods, and joins each publish with its content. It runs on the receiving loop, which it
-/// holds up at the limits of the <see cref="Inflow"/>. After an <see cref="AmqpException"/> it must be cleared.
+/// holds up at the limits of the <see cref="InboundLimiter"/>. After an <see cref="AmqpException"/> it must be cleared.
 /// </summary>
 /// <param name="post">Takes each method, with its memory.</param>
 internal sealed class MethodReader(Session session, Action<ClientMethod> post)
@@ -30,7 +30,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     /// <summary>When a message that is arriving is overdue, on the monotonic clock. From any thread.</summary>
     public long ContentDueMs =>
         Volatile.Read(ref _incompleteSinceMs) is not long.MaxValue and var sinceMs
-            ? sinceMs + (session.Inflow.Budget.IsExhausted ? ContentMsMaxWhenShort : ContentMsMax)
+            ? sinceMs + (session.InboundLimiter.Budget.IsExhausted ? ContentMsMaxWhenShort : ContentMsMax)
             : long.MaxValue;
 
     /// <summary>Whether a frame has come since the last call. From any thread.</summary>
@@ -63,7 +63,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     /// <summary>Drops the messages that are incomplete.</summary>
     public void Clear()
     {
-        session.Inflow.Budget.Release(_incompleteBytes);
+        session.InboundLimiter.Budget.Release(_incompleteBytes);
         _incompleteBytes = 0;
         _incomplete.Clear();
         Volatile.Write(ref _incompleteSinceMs, long.MaxValue);
@@ -88,7 +88,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
                 throw new AmqpException(ReplyCode.NotAllowed, "the new secret is refused") { Method = method.Id };
         }
 
-        await session.Inflow.AdmitMethodAsync(method.MemoryBytes);
+        await session.InboundLimiter.AdmitMethodAsync(method.MemoryBytes);
         post(method);
     }
 
@@ -103,7 +103,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         var memoryBytes = AmqpMessage.MemoryBytesOf(content.Route.Length + sizeof(int) + properties.Bytes.Length + bodyBytes);
         if (_incompleteBytes > 2L * AmqpMessage.BodyBytesMax)
             throw new AmqpException(ReplyCode.ResourceError, "the connection has begun too many large messages at once");
-        await session.Inflow.AdmitMessageAsync(memoryBytes, _incompleteBytes);
+        await session.InboundLimiter.AdmitMessageAsync(memoryBytes, _incompleteBytes);
         _incompleteBytes += memoryBytes;
         content.Bytes = AmqpMessage.Allocate(content.Route, properties.Bytes.Span, bodyBytes);
         if (_incompleteBytes > AmqpFraming.FrameBytesMin && _incompleteSinceMs == long.MaxValue)

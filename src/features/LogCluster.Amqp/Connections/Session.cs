@@ -7,8 +7,8 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>The session of a connection of AMQP 0-9-1: it adds the result of the handshake, and the frames on their way out.</summary>
-internal sealed class Session(Gateway gateway, Connection connection, SessionTerms terms, IStrandOwner owner)
-    : ClientSession(gateway, connection, terms.VirtualHost, terms.User, owner)
+internal sealed class Session(QueueFrontend frontend, Connection connection, SessionTerms terms, IStrandOwner owner)
+    : ClientSession(frontend, connection, terms.VirtualHost, terms.User, owner)
 {
     public SessionTerms Terms => terms;
 

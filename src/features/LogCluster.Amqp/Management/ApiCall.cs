@@ -14,7 +14,7 @@ namespace LogCluster.Amqp.Management;
 /// <summary>
 /// One call of the API: its input, and the part of the topology that its caller may see. A null virtual host stands for all.
 /// </summary>
-internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
+internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 {
     private const int PatienceMs = 30_000;
     private const int RetryPauseMs = 20;
@@ -23,18 +23,18 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     public ManagementRequest Request => request;
 
-    public AmqpContext Node => gateway.Node;
+    public AmqpContext Node => frontend.Node;
 
-    public TopologyCopy Topology => gateway.Topology;
+    public TopologyCache Topology => frontend.Topology;
 
-    public ClusterSurvey Survey => new(gateway);
+    public ClusterSurvey Survey => new(frontend);
 
-    public SessionRights Rights { get; } = new(gateway.Node, request.Caller);
+    public SessionPermissions Rights { get; } = new(frontend.Node, request.Caller);
 
-    public VirtualHostRights HostRights { get; } = new(gateway, request.Caller);
+    public VirtualHostPermissions HostRights { get; } = new(frontend, request.Caller);
 
     /// <summary>It has the tag as the call begins.</summary>
-    public bool IsAdministrator { get; } = new SessionRights(gateway.Node, request.Caller).HasTag(AmqpAccess.Administrator);
+    public bool IsAdministrator { get; } = new SessionPermissions(frontend.Node, request.Caller).HasTag(AmqpAccess.Administrator);
 
     /// <summary>The node stands in for RabbitMQ's image, which lets guest in from anywhere.</summary>
     public bool AdmitsGuest { get; init; }
@@ -43,7 +43,7 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     private bool Monitors => IsAdministrator || Rights.HasTag("monitoring");
 
-    private SessionRights Viewer => field ??= new(gateway.Node, request.Caller) { HasEveryPermission = Monitors };
+    private SessionPermissions Viewer => field ??= new(frontend.Node, request.Caller) { HasEveryPermission = Monitors };
 
     /// <summary>Empty before <see cref="ReadBodyAsync"/>.</summary>
     public JsonInput Body { get; private set; }
@@ -102,19 +102,19 @@ internal sealed class ApiCall(Gateway gateway, ManagementRequest request)
 
     /// <summary>Calls the service as the caller; see <see cref="DirectSession.UseAsync"/>.</summary>
     public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
-        DirectSession.UseAsync(gateway, request.Caller, host, Handshake.UserOf(request.Caller), work);
+        DirectSession.UseAsync(frontend, request.Caller, host, Handshake.UserOf(request.Caller), work);
 
     /// <summary>The same for an import or the deletion of a virtual host, for which an administrator needs no permission.</summary>
     public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
-        DirectSession.UseAsync(gateway, request.Caller, host, Handshake.UserOf(request.Caller), work, IsAdministrator);
+        DirectSession.UseAsync(frontend, request.Caller, host, Handshake.UserOf(request.Caller), work, IsAdministrator);
 
     /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a right in it.</summary>
     public Task DeclareStandardAsync(string host) =>
-        DirectSession.UseAsync(gateway, request.Caller, host, user: "", _ => Task.CompletedTask, AllowsOnCluster(AclOperation.Describe));
+        DirectSession.UseAsync(frontend, request.Caller, host, user: "", _ => Task.CompletedTask, AllowsOnCluster(AclOperation.Describe));
 
     /// <inheritdoc cref="DirectSession.Inspect"/>
     public void Inspect(string host, bool asAdministrator, Action<ClientSession> check) =>
-        DirectSession.Inspect(gateway, request.Caller, host, asAdministrator && IsAdministrator, check);
+        DirectSession.Inspect(frontend, request.Caller, host, asAdministrator && IsAdministrator, check);
 
     /// <summary>Completes when every node has the metadata that this one has.</summary>
     public Task SpreadMetadataAsync()

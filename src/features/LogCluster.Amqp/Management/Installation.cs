@@ -22,9 +22,9 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     /// Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and <see cref="IOException"/> while other nodes are
     /// missing.
     /// </summary>
-    internal async Task RunAsync(Gateway gateway)
+    internal async Task RunAsync(QueueFrontend frontend)
     {
-        var call = new ApiCall(gateway, new(AmqpAccess.Installer, "POST", "definitions"));
+        var call = new ApiCall(frontend, new(AmqpAccess.Installer, "POST", "definitions"));
         var origin = User?.Origin;
         try
         {
@@ -36,7 +36,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             {
                 origin = file.Origin;
                 var import = new ApiCall(
-                    gateway,
+                    frontend,
                     call.Request with
                     {
                         ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(file.Json),

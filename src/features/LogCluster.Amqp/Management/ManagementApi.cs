@@ -10,12 +10,12 @@ namespace LogCluster.Amqp.Management;
 /// <summary>The routes of RabbitMQ's management API. Thread-safe.</summary>
 internal static class ManagementApi
 {
-    /// <param name="gateway">Null if the node cannot serve AMQP now.</param>
-    public static async Task<ManagementResponse> ServeAsync(Gateway? gateway, ManagementRequest request)
+    /// <param name="frontend">Null if the node cannot serve AMQP now.</param>
+    public static async Task<ManagementResponse> ServeAsync(QueueFrontend? frontend, ManagementRequest request)
     {
         try
         {
-            var call = new ApiCall(gateway ?? throw new IOException("The node cannot serve AMQP now."), request);
+            var call = new ApiCall(frontend ?? throw new IOException("The node cannot serve AMQP now."), request);
             // Tools ask this before they look at any group, so it must not wait for a topology that has no leader.
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);

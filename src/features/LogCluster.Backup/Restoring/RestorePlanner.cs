@@ -13,7 +13,7 @@ namespace LogCluster.Backup.Restoring;
 /// Compares a point with the cluster, and plans what is missing. It changes nothing. A request that cannot be served throws
 /// <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
-internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCopy? topology, RestorePlan plan)
+internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCache? topology, RestorePlan plan)
 {
     private static readonly string[] TieringPrefixes = ["remote.", "local.retention."];
 

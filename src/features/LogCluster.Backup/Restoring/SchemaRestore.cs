@@ -1,7 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
-using LogCluster.SchemaRegistry;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Backup.Restoring;

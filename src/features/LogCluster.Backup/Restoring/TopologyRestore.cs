@@ -103,7 +103,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             ];
     }
 
-    private async Task<TopologyCopy> ChangeAsync(IMessage change)
+    private async Task<TopologyCache> ChangeAsync(IMessage change)
     {
         var topology = await Definitions.OpenTopologyAsync(node);
         var result = await topology.TryChangeAsync(change) ?? throw new IOException("the leader of the topology does not answer");

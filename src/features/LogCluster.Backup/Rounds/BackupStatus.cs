@@ -4,7 +4,7 @@ using LogCluster.Metadata.Controllers;
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>Says how old the backup is, for the cluster and for each topic. Thread-safe.</summary>
-internal sealed class BackupStatus(BackupContext node, BackupDirector director)
+internal sealed class BackupStatus(BackupContext node, BackupCoordinator director)
 {
     /// <summary>When this broker became the director, or the backup got its address, on the wall clock.</summary>
     public long SinceMs { get; set; } = node.Runtime.WallClockMs;

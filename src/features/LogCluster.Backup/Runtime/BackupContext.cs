@@ -32,8 +32,8 @@ public sealed class BackupContext
     public required ExchangeServices Exchanges { get; init; }
     public required CoordinatorTopic OffsetsTopic { get; init; }
     public required CoordinatorTopic ShareStateTopic { get; init; }
-    public required OpenPlaces Places { get; init; }
-    public required BackupRules Rules { get; init; }
+    public required OpenRepositories Places { get; init; }
+    public required BackupFailpoints Rules { get; init; }
 
     /// <summary>Builds the queue service if this node has none yet.</summary>
     public required Func<QueueNode> RequireQueueService { get; init; }

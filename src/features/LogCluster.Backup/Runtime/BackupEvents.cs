@@ -11,7 +11,7 @@ internal static partial class BackupEvents
         Level = LogLevel.Debug,
         Message = "Wrote a point with {Count} topics to {Bucket} in {Duration}"
     )]
-    public static partial void LogBackupPointWritten(this ILogger logger, int count, BackupPlace bucket, Duration duration);
+    public static partial void LogBackupPointWritten(this ILogger logger, int count, BackupRepository bucket, Duration duration);
 
     [LoggerMessage(
         EventId = EventIds.BackupFailed,
@@ -28,7 +28,7 @@ internal static partial class BackupEvents
     public static partial void LogBackupHoldEnded(this ILogger logger);
 
     [LoggerMessage(EventId = EventIds.TopicRestored, Level = LogLevel.Information, Message = "Restored {Names} from {Bucket}")]
-    public static partial void LogTopicRestored(this ILogger logger, string names, BackupPlace bucket);
+    public static partial void LogTopicRestored(this ILogger logger, string names, BackupRepository bucket);
 
     [LoggerMessage(EventId = EventIds.RestoreFailed, Level = LogLevel.Warning, Message = "A restore is not complete: {Reason}")]
     public static partial void LogRestoreFailed(this ILogger logger, string reason);

@@ -35,11 +35,11 @@ internal sealed class Definitions(List<IMessage> all)
     }
 
     /// <summary>As <see cref="OpenTopologyAsync"/>, but null in a cluster without AMQP.</summary>
-    public static async Task<TopologyCopy?> FindTopologyAsync(BackupContext node) =>
+    public static async Task<TopologyCache?> FindTopologyAsync(BackupContext node) =>
         node.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
 
     /// <summary>This node's copy of the topology, which is up to date. Throws <see cref="IOException"/>.</summary>
-    public static async Task<TopologyCopy> OpenTopologyAsync(BackupContext node) =>
+    public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
         (await node.RequireQueueService().OpenGatewayAsync())?.Topology is { HasLease: true } topology
             ? topology
             : throw new IOException($"the leader of {InternalTopic.AmqpTopology.Name} does not answer");

@@ -104,7 +104,11 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
                 throw Damaged(replica, saved.CopiedOffset);
             if (read.Error == ErrorCode.OffsetOutOfRange)
                 throw new IOException($"records of {replica.TopicPartition} were deleted during their copy");
-            if (!read.IsPending || node.Stopping.IsCancellationRequested || node.Time.GetElapsedTime(startedAt) > BackupPlace.CallTimeMax)
+            if (
+                !read.IsPending
+                || node.Stopping.IsCancellationRequested
+                || node.Time.GetElapsedTime(startedAt) > BackupRepository.CallTimeMax
+            )
                 throw new IOException($"{replica.TopicPartition} cannot be read at offset {saved.CopiedOffset}");
             if (read.Loading is { } loading)
                 await loading.WaitForAsync(1, DownloadPause);

@@ -15,7 +15,7 @@ internal sealed class StepSender(BackupContext node, StepWorker local, Func<Time
     public const int StepsAtOnce = 4;
 
     private static readonly TimeSpan QuickTimeMax = TimeSpan.FromSeconds(8);
-    private static readonly TimeSpan TransferTimeMax = BackupPlace.CallTimeMax + QuickTimeMax;
+    private static readonly TimeSpan TransferTimeMax = BackupRepository.CallTimeMax + QuickTimeMax;
 
     private readonly List<(NodeId Broker, TimeSpan Timeout, LeaderRouter Router)> _idle = [];
 

@@ -48,7 +48,7 @@ internal sealed class ExchangeContext(
     /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
     public ExchangeSource? Source { get; } = instructions.Settings.Source;
 
-    public ExchangeRules Rules { get; init; } = ExchangeRules.Right;
+    public ExchangeFailpoints Rules { get; init; } = ExchangeFailpoints.Right;
 
     public ExchangeMetrics? Metrics { get; init; }
 
@@ -84,7 +84,7 @@ public sealed record ExchangeServices(
     LogDirectorySet Directories,
     InternalProducer Producer,
     InternalConsumer Consumer,
-    ExchangeRules Rules
+    ExchangeFailpoints Rules
 )
 {
     private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
@@ -95,7 +95,7 @@ public sealed record ExchangeServices(
 
     public BurstPace Pace { get; } = new();
 
-    public RoutingDebts Debts { get; } = new(Runtime.Time);
+    public RoutingThrottle Debts { get; } = new(Runtime.Time);
 
     internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
 

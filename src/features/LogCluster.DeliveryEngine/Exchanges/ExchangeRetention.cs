@@ -46,7 +46,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     }
 
     /// <summary>The first offset that the last commit below the high watermark needs. No later commit needs an earlier one.</summary>
-    public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreRules rules)
+    public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreFailpoints rules)
     {
         var committed = new LogStore(blobs, rules, highWatermark);
         return Math.Min(committed.NeededFromOffset, VersionPrefix.Decode<ExchangeState>(committed.LoadedState)?.Position ?? 0);

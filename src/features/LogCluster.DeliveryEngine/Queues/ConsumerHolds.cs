@@ -10,12 +10,12 @@ namespace LogCluster.DeliveryEngine.Queues;
 public sealed class ConsumerHolds
 {
     private readonly DeliveryWindow _window;
-    private readonly QueueRules _rules;
+    private readonly QueueFailpoints _rules;
 
-    internal ConsumerHolds(DeliveryWindow window, QueueRules rules) => (_window, _rules) = (window, rules);
+    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints rules) => (_window, _rules) = (window, rules);
 
     /// <summary>The number of records that consumers hold.</summary>
-    public int HeldCount { get; private set; }
+    public int UnackedCount { get; private set; }
 
     /// <summary>Rises with each attempt to deliver, so its driver knows when the queue rests.</summary>
     public long AttemptCount { get; private set; }
@@ -103,7 +103,7 @@ public sealed class ConsumerHolds
         var wasHeld = ((ConsumerHolder)record.Holder!).Offsets.Remove(record.Offset);
         Invariant.Check(wasHeld && record.State == RecordState.Acquired);
         record.Holder = null;
-        HeldCount--;
+        UnackedCount--;
     }
 
     private void Hold(OpenRecord record, ConsumerHolder holder)
@@ -111,7 +111,7 @@ public sealed class ConsumerHolds
         var isNew = holder.Offsets.Add(record.Offset);
         Invariant.Check(isNew && record.Holder is null);
         record.Holder = holder;
-        HeldCount++;
+        UnackedCount++;
         _window.Move(record, RecordState.Acquired);
     }
 

@@ -44,7 +44,7 @@ public sealed class DeliveryWindow
     /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
     private const int ArrivalMs = 1_000;
 
-    private readonly QueueRules _rules;
+    private readonly QueueFailpoints _rules;
     private readonly IQueueObserver _observer;
     private readonly Backlog _backlog;
 
@@ -65,7 +65,7 @@ public sealed class DeliveryWindow
 
     /// <summary>Continues the state that a former leader has stored.</summary>
     /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
-    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueRules rules, IQueueObserver observer)
+    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueFailpoints rules, IQueueObserver observer)
     {
         (_rules, _observer, Settings) = (rules, observer, settings);
         var declared =
@@ -134,7 +134,7 @@ public sealed class DeliveryWindow
     /// <summary>The records that wait for a holder, with those of the backlog. Transaction markers in the backlog count too.</summary>
     public long ReadyCount => _available.Count + Math.Max(0, _backlog.CountBelow(_log.End) - (_early.Count - EarlyWaitingCount));
 
-    public int AcquiredCount => Members.HeldCount + Consumers.HeldCount;
+    public int AcquiredCount => Members.HeldCount + Consumers.UnackedCount;
 
     /// <summary>The number of records that are blocked behind their keys, backing off or archiving.</summary>
     public int WaitingCount => OpenCount - EarlyWaitingCount - _available.Count - AcquiredCount;
@@ -143,7 +143,7 @@ public sealed class DeliveryWindow
     public int Capacity { get; set; } = OpenRecordsMax;
 
     /// <summary>The records that only memory limits: a worker may hold any number, and a stuck target must not stop the queue.</summary>
-    public int UnlimitedCount => Consumers.HeldCount + Dead.RoutedCount;
+    public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
     /// <summary>An estimate of its memory, without the content of the records.</summary>
     public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes;

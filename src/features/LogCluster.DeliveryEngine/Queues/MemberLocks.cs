@@ -11,7 +11,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 public sealed class MemberLocks
 {
     private readonly DeliveryWindow _window;
-    private readonly QueueRules _rules;
+    private readonly QueueFailpoints _rules;
 
     /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
     private readonly List<Acquisition> _locks = [];
@@ -19,7 +19,7 @@ public sealed class MemberLocks
     /// <summary>The members that hold records of the backlog under a former leader's lock. Empty unless keys are ordered.</summary>
     private readonly Dictionary<long, string> _inherited;
 
-    internal MemberLocks(DeliveryWindow window, ShareState stored, QueueRules rules)
+    internal MemberLocks(DeliveryWindow window, ShareState stored, QueueFailpoints rules)
     {
         _window = window;
         _rules = rules;

@@ -11,14 +11,14 @@ internal sealed class OffsetBacklog : Backlog
 {
     private const int RangeBytes = 24;
 
-    private readonly QueueRules _rules;
+    private readonly QueueFailpoints _rules;
 
     /// <summary>The states of records from <see cref="NextOffset"/> on, left by a former leader, a rewind or an early settlement.</summary>
     private readonly StateRanges _ahead = new();
     private readonly List<StateRange> _changes = [];
     private long _nextOffset;
 
-    public OffsetBacklog(ShareState stored, QueueRules rules)
+    public OffsetBacklog(ShareState stored, QueueFailpoints rules)
     {
         _rules = rules;
         foreach (var range in stored.Ranges)

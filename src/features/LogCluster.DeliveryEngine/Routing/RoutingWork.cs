@@ -17,7 +17,7 @@ public sealed class RoutingWork(long stepsMax)
     /// <summary>The match has stopped early, so its result is incomplete and must not be used.</summary>
     public bool IsExceeded => _steps > stepsMax;
 
-    /// <summary>The steps beyond those that any message may take; see <see cref="RoutingDebts"/>.</summary>
+    /// <summary>The steps beyond those that any message may take; see <see cref="RoutingThrottle"/>.</summary>
     public long ChargedSteps => Math.Max(0, _steps - FreeSteps);
 
     /// <summary>False if the caller must stop instead.</summary>

@@ -36,7 +36,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
     /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
     /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
-    public (OutgoingRecord Record, string? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
+    public (OutgoingRecord Record, string? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingFailpoints rules)
     {
         if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
             record = record with

@@ -23,7 +23,7 @@ namespace LogCluster.DeliveryEngine.Shipping;
 /// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
 /// One call at a time.
 /// </summary>
-public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
+public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingFailpoints rules, TimeProvider time)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -205,9 +205,9 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
 }
 
 /// <summary>The rules behind the promise of a <see cref="Shipper"/>. Only tests replace them, to prove that their checks notice.</summary>
-public class ShippingRules
+public class ShippingFailpoints
 {
-    public static readonly ShippingRules Right = new();
+    public static readonly ShippingFailpoints Right = new();
 
     /// <summary>
     /// Whether a new leader repeats a stored shipment as it is. Only the same producer id and sequence let a target recognise records that

@@ -33,7 +33,7 @@ internal sealed class LogStore
     private const long TableBytes = 64;
 
     private readonly BlobLog _blobs;
-    private readonly StoreRules _rules;
+    private readonly StoreFailpoints _rules;
     private readonly SortedDictionary<string, SortedTree> _trees = new(StringComparer.Ordinal);
     private readonly List<StoreRoot.Change> _changes = [];
     private readonly SharedEntries _shared;
@@ -49,7 +49,7 @@ internal sealed class LogStore
     private bool _wantsCheckpoint;
 
     /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
-    public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
+    public LogStore(BlobLog blobs, StoreFailpoints rules, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;
         _rules = rules;
@@ -211,7 +211,7 @@ internal sealed class LogStore
 }
 
 /// <summary>The rules behind the promises of a store. Only the simulator replaces them.</summary>
-public abstract class StoreRules
+public abstract class StoreFailpoints
 {
     /// <summary>An older run may still have the deleted entry.</summary>
     public virtual bool MayDropTombstones(bool hasOlderRuns) => !hasOlderRuns;

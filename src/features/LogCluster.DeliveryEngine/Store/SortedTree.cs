@@ -14,7 +14,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// without tombstones: it raises the floor of every run. A merge writes one table in each commit, and reads use its inputs until it ends.
 /// </summary>
 /// <param name="changes">The changes of the store since its last commit.</param>
-internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreRules rules)
+internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreFailpoints rules)
 {
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;

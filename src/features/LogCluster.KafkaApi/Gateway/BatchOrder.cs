@@ -55,7 +55,7 @@ internal sealed class BatchOrder
     private static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
 
     /// <param name="Link">Null for this node.</param>
-    public readonly record struct Way(NodeLink? Link, LeaderEpoch Epoch);
+    public readonly record struct Way(UpstreamConnection? Link, LeaderEpoch Epoch);
 
     /// <summary>The sequences from First up to End, which the client has sent and may still have to repeat.</summary>
     private sealed record Unconfirmed((long Id, short Epoch) Producer, Way Way, int First, int End = 0, int Refusals = 0);

@@ -18,7 +18,7 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     private const int GraceMs = 1_000;
 
     private readonly OffsetMonitor _events = new(call.Node.Time);
-    private readonly CancellationTokenSource _hurry = call.Context.Relay.Hurry!;
+    private readonly CancellationTokenSource _completeNow = call.Context.Relay.EarlyCompletion!;
 
     private TimeProvider Time => call.Node.Time;
 
@@ -42,13 +42,13 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
         call.Context.ReleaseRequest();
         call.EnsureProgress(parts);
         runs.ForEach(run => _ = SignalAfterAsync(run.Response));
-        using var wake = _hurry.Token.Register(Signal);
-        await UntilAsync(() => _hurry.IsCancellationRequested || runs.TrueForAll(run => run.Response.IsCompleted), wait);
+        using var wake = _completeNow.Token.Register(Signal);
+        await UntilAsync(() => _completeNow.IsCancellationRequested || runs.TrueForAll(run => run.Response.IsCompleted), wait);
 
-        _hurry.Cancel();
+        _completeNow.Cancel();
         var hurriedAt = Time.GetTimestamp();
         foreach (var (part, _) in runs.Where(run => !run.Response.IsCompleted))
-            part.Link?.Hurry();
+            part.Link?.CompleteFetchNow();
         foreach (var (part, response) in runs)
         {
             if (part.Link is not { } link || await AwaitAsync(link, response, hurriedAt, mayDropLate))
@@ -63,12 +63,12 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     {
         var response = part.Link is null ? await call.ServeHereAsync(part.Request) : (await await call.ForwardAsync(part))?.Body;
         if (response is not null && endsWait(part.Request, response))
-            _hurry.Cancel();
+            _completeNow.Cancel();
         return response;
     }
 
     /// <summary>Returns false for a response that is left behind.</summary>
-    private async ValueTask<bool> AwaitAsync(NodeLink link, Task response, long hurriedAt, bool mayDropLate)
+    private async ValueTask<bool> AwaitAsync(UpstreamConnection link, Task response, long hurriedAt, bool mayDropLate)
     {
         var grace = TimeSpan.FromMilliseconds(GraceMs);
         await UntilAsync(() => response.IsCompleted, grace + (2 * link.FetchDelay) - Time.GetElapsedTime(hurriedAt));

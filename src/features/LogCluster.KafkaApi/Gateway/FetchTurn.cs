@@ -9,7 +9,7 @@ namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
 /// Starts the split requests of one connection. While a fetch waits, the connection goes on reading, and so notices a signal or its end.
-/// The next request ends that wait, and starts after the fetch. Used by the receiving loop; <see cref="Hurry"/> from any thread.
+/// The next request ends that wait, and starts after the fetch. Used by the receiving loop; <see cref="CompleteFetchNow"/> from any thread.
 /// </summary>
 #pragma warning disable CA1001 // A source without a timer holds nothing to release.
 internal sealed class FetchTurn(GatewayNode node, Connection connection, IRequestRouter? router)
@@ -18,11 +18,11 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
     /// <summary>How long a fetch still waits when the next one has arrived. Two that ended each other at once would spin.</summary>
     private static readonly TimeSpan OverlapMax = TimeSpan.FromMilliseconds(500);
 
-    private volatile CancellationTokenSource? _hurry;
+    private volatile CancellationTokenSource? _completeNow;
     private Task _fetch = Task.CompletedTask;
 
     /// <summary>The waiting fetch, if there is one, responds with what it has.</summary>
-    public void Hurry() => _hurry?.Cancel();
+    public void CompleteFetchNow() => _completeNow?.Cancel();
 
     public RequestRun Start(PooledBuffer frame, RequestUsage? usage)
     {
@@ -40,7 +40,7 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
 
     private RequestRun StartNow(PooledBuffer frame, RequestUsage? usage)
     {
-        var hurry = _hurry = IsFetch(frame) ? new() : null;
+        var hurry = _completeNow = IsFetch(frame) ? new() : null;
         var run = node.Table.Start(frame, connection, connection.Origin, usage, new(router, IsSplit: true, hurry));
         if (hurry is null)
             return run;
@@ -53,8 +53,8 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
         // A client that does not read must not pile up records.
         var sent = IsFetch(frame) ? connection.WaitUntilSentAsync() : default;
         if (!IsFetch(frame))
-            Hurry();
-        using (node.Time.CreateTimer(_ => Hurry(), null, OverlapMax, Timeout.InfiniteTimeSpan))
+            CompleteFetchNow();
+        using (node.Time.CreateTimer(_ => CompleteFetchNow(), null, OverlapMax, Timeout.InfiniteTimeSpan))
             await _fetch;
         await sent;
         // The fetch may have used up a quota.

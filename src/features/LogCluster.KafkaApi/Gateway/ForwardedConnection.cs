@@ -10,7 +10,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The far end of a <see cref="NodeLink"/>: its requests run with the usual handlers, in the name of the gateway's client. Used by the
+/// The far end of a <see cref="UpstreamConnection"/>: its requests run with the usual handlers, in the name of the gateway's client. Used by the
 /// receiving loop of its connection.
 /// </summary>
 internal sealed class ForwardedConnection(GatewayNode node, Connection connection, ForwardedClient client)
@@ -42,7 +42,7 @@ internal sealed class ForwardedConnection(GatewayNode node, Connection connectio
             if (versions.HasClientLeft)
                 connection.OnClientLeft();
             else
-                _turn.Hurry();
+                _turn.CompleteFetchNow();
             return default;
         }
 

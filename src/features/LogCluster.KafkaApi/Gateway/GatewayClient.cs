@@ -36,7 +36,7 @@ internal sealed class GatewayClient : IRequestRouter
 
     public GatewayNode Node { get; }
 
-    public ClientLinks Links { get; }
+    public UpstreamConnections Links { get; }
 
     public FetchAllowance Allowance { get; }
 
@@ -114,6 +114,6 @@ internal sealed class GatewayClient : IRequestRouter
     private async Task RunAsync()
     {
         await Links.RunAsync();
-        _turn.Hurry();
+        _turn.CompleteFetchNow();
     }
 }

@@ -201,10 +201,10 @@ internal sealed class SplitCall<TRequest, TResponse>(
 
 /// <summary>The share of one broker in a request.</summary>
 /// <param name="link">Null for this node.</param>
-internal sealed class Part<TRequest, TResponse>(NodeLink? link, TRequest request)
+internal sealed class Part<TRequest, TResponse>(UpstreamConnection? link, TRequest request)
     where TResponse : class
 {
-    public NodeLink? Link => link;
+    public UpstreamConnection? Link => link;
 
     public TRequest Request => request;
 

@@ -45,15 +45,15 @@ internal sealed class SplitShareSession
     public static int After(int epoch) => epoch == int.MaxValue ? 1 : epoch + 1;
 
     /// <summary>The session at a broker. It has ended with its link, so a new link gets a new one.</summary>
-    public LeaderSession At(NodeId broker, NodeLink? link) =>
+    public LeaderSession At(NodeId broker, UpstreamConnection? link) =>
         _leaders.TryGetValue(broker, out var known) && known.Link == link ? known : _leaders[broker] = new(link);
 }
 
 /// <summary>The state of a share session at one broker.</summary>
 /// <param name="link">Null for this node.</param>
-internal sealed class LeaderSession(NodeLink? link)
+internal sealed class LeaderSession(UpstreamConnection? link)
 {
-    public NodeLink? Link => link;
+    public UpstreamConnection? Link => link;
 
     public int NextEpoch { get; private set; }
 

@@ -3,8 +3,8 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 

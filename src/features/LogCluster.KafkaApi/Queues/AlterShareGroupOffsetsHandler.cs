@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;

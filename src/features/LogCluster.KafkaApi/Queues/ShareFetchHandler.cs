@@ -1,7 +1,7 @@
 using LogCluster.Core;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
@@ -55,7 +55,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
                 new(request.MaxRecords, request.MaxBytes, request.ShareAcquireMode == BatchOptimized),
                 context.TryBudgetWait() ? request.MaxWaitMs : Math.Min(request.MaxWaitMs, UnbudgetedWaitMsMax),
                 context.RequestBytes,
-                context.Hurry
+                context.EarlyCompletion
             );
         await round.CompleteAsync(request.ShareSessionEpoch == ShareSessions.CloseEpoch);
         return Respond(round, context);

@@ -1,8 +1,8 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;

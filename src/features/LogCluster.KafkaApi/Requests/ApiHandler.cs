@@ -235,7 +235,7 @@ public sealed class RequestContext(
     internal RequestRelay Relay { get; init; }
 
     /// <summary>Cancelled when a gateway wants the response of a waiting fetch now.</summary>
-    internal CancellationToken Hurry => Relay.Hurry?.Token ?? default;
+    internal CancellationToken EarlyCompletion => Relay.EarlyCompletion?.Token ?? default;
 
     /// <summary>The sender of a change. The audit log also names the broker that has forwarded it.</summary>
     public Sender Sender =>

@@ -6,8 +6,8 @@ namespace LogCluster.KafkaApi.Requests;
 /// <summary>How a request passes a gateway, on this node or on another. The default is a request that passes none.</summary>
 /// <param name="Router">Gets the decoded request in place of its handler.</param>
 /// <param name="IsSplit">The handler sees only a part, and the gateway charges the bytes of the whole.</param>
-/// <param name="Hurry">Ends the wait of a fetch; null for other requests.</param>
-internal readonly record struct RequestRelay(IRequestRouter? Router, bool IsSplit, CancellationTokenSource? Hurry = null);
+/// <param name="EarlyCompletion">Ends the wait of a fetch; null for other requests.</param>
+internal readonly record struct RequestRelay(IRequestRouter? Router, bool IsSplit, CancellationTokenSource? EarlyCompletion = null);
 
 /// <summary>Decides which nodes serve a request.</summary>
 internal interface IRequestRouter

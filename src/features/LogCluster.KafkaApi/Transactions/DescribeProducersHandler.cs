@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.KafkaApi.Requests;
 using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;

@@ -40,7 +40,7 @@ internal sealed class Attachment : ILinkReceiver
         _channel = channel;
         _session = session;
         _id = session.Node.NewId();
-        session.Gateway.Addresses.Add(_id, this);
+        session.QueueFrontend.Addresses.Add(_id, this);
         session.DependsOnNode = true;
         channel.Touch(this);
     }
@@ -72,7 +72,7 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>True until the leader has responded to a basic.get.</summary>
     public bool WantsOne { get; private set; }
 
-    /// <summary>Its last report has found no room in the <see cref="Outflow"/>, so it must ask for no messages.</summary>
+    /// <summary>Its last report has found no room in the <see cref="OutboundLimiter"/>, so it must ask for no messages.</summary>
     public bool WaitsForRoom { get; private set; }
 
     /// <summary>The reports in a row that have found no room.</summary>
@@ -114,7 +114,7 @@ internal sealed class Attachment : ILinkReceiver
     public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
 
     /// <summary>A new leader waits for it, so it ends its pause between two attempts. From any thread.</summary>
-    public void Hurry() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
+    public void RetryNow() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
 
     public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);
 
@@ -151,7 +151,7 @@ internal sealed class Attachment : ILinkReceiver
             Send(new() { IsLast = true });
         _phase = Phase.Ended;
         WantsOne = false;
-        _session.Gateway.Addresses.Remove(_id);
+        _session.QueueFrontend.Addresses.Remove(_id);
     }
 
     /// <summary>Sends what the turn has gathered. False if it waits for a leader, and must be called again.</summary>
@@ -175,7 +175,7 @@ internal sealed class Attachment : ILinkReceiver
         var report = (QueueReport)message.Body;
         var bytes = report.Deliveries.Sum(static delivery => delivery.Content.Length);
         // A report of an earlier epoch must not use the room that is reserved for this one, or each epoch would starve the next.
-        if (bytes == 0 || (report.Epoch == _epoch && _session.Outflow.TryAdmit(this, bytes)))
+        if (bytes == 0 || (report.Epoch == _epoch && _session.OutboundLimiter.TryAdmit(this, bytes)))
             PostReport(report, bytes);
         else
             PostRefusal(report.Epoch, bytes);
@@ -190,7 +190,7 @@ internal sealed class Attachment : ILinkReceiver
     private void PostReport(QueueReport report, int bytes) =>
         _channel.Post(() =>
         {
-            _session.Outflow.Count(-bytes);
+            _session.OutboundLimiter.Count(-bytes);
             OnReport(report);
         });
 
@@ -201,7 +201,7 @@ internal sealed class Attachment : ILinkReceiver
             if (!IsCurrent(epoch))
                 return;
             if (!WaitsForRoom)
-                _session.Outflow.WaitForRoom(this, bytes);
+                _session.OutboundLimiter.WaitForRoom(this, bytes);
             WaitsForRoom = true;
             RefusalCount++;
             (_retryPauseMs, _retryAtMs) = (0, long.MinValue);
@@ -299,6 +299,6 @@ internal sealed class Attachment : ILinkReceiver
         }
 
         update.IsUrgent = _isLeaving;
-        _session.Gateway.Links.Send(new(_leader), update);
+        _session.QueueFrontend.Links.Send(new(_leader), update);
     }
 }

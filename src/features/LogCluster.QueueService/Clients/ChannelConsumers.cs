@@ -48,7 +48,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     private readonly List<Feed> _passedOver = [];
     private (Feed? Feed, long EndMs) _offer;
 
-    /// <summary>The part of the arrivals that counts in the session's <see cref="Outflow"/>.</summary>
+    /// <summary>The part of the arrivals that counts in the session's <see cref="OutboundLimiter"/>.</summary>
     private long _countedBytes;
     private int _lastConsumerId;
     private ulong _lastTag;
@@ -349,7 +349,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     {
         var bytes = _arrivals.Count == 0 ? 0 : _arrivals.Sum(static arrival => (long)arrival.Message.Content.Length);
         if (bytes != _countedBytes)
-            session.Outflow.Count(bytes - _countedBytes);
+            session.OutboundLimiter.Count(bytes - _countedBytes);
         _countedBytes = bytes;
     }
 
@@ -386,7 +386,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         var bytes = Math.Clamp(
             Math.Min(Node.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
             1,
-            Math.Clamp(session.Outflow.CreditBytes, 1, CreditBytesMax)
+            Math.Clamp(session.OutboundLimiter.CreditBytes, 1, CreditBytesMax)
         );
         var isBusy = session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs;
         var favoured = isBusy ? null : NextOffer();

@@ -60,11 +60,11 @@ internal sealed class ChannelPublisher
                 throw AmqpException.Precondition("the transaction is too large for the memory of the node");
             _transactionMemory.Set(_transactionMemory.Bytes + bytes);
             _transaction.Add(routed);
-            _session.Inflow.Drop(request.Message);
+            _session.InboundLimiter.Drop(request.Message);
         }
         else
         {
-            Send(routed, (_session.Inflow.Budget, bytes), inflowBytes: bytes);
+            Send(routed, (_session.InboundLimiter.Budget, bytes), inflowBytes: bytes);
         }
 
         Node.Quotas.ChargeProduced(
@@ -111,7 +111,7 @@ internal sealed class ChannelPublisher
     {
         Rollback();
         while (_underWay.TryDequeue(out var sent))
-            _session.Inflow.ReleaseMessage(sent.InflowBytes);
+            _session.InboundLimiter.ReleaseMessage(sent.InflowBytes);
     }
 
     /// <summary>Confirms the messages that are done, with one call for each run of equal outcomes.</summary>
@@ -125,7 +125,7 @@ internal sealed class ChannelPublisher
             for (; _underWay.TryPeek(out var next) && next.Publication.IsDone && next.Publication.IsRefused == isRefused; count++)
             {
                 last = _underWay.Dequeue();
-                _session.Inflow.ReleaseMessage(last.InflowBytes);
+                _session.InboundLimiter.ReleaseMessage(last.InflowBytes);
             }
 
             _progressMs = Node.MonotonicMs;
@@ -184,7 +184,7 @@ internal sealed class ChannelPublisher
     /// <summary>The connection starts no further method until its user has paid for costly routing.</summary>
     private void Charge(long steps)
     {
-        if (Node.RoutingDebts.Charge(_session.Connection.Caller.Principal.Name, steps) is > 0 and var pauseMs)
+        if (Node.RoutingThrottle.Charge(_session.Connection.Caller.Principal.Name, steps) is > 0 and var pauseMs)
             _session.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
     }
 
@@ -225,7 +225,7 @@ internal sealed class ChannelPublisher
             _progressMs = Node.MonotonicMs;
         _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inflowBytes));
         foreach (var queue in routed.Queues)
-            _session.Gateway.Writers.Write(queue, publication);
+            _session.QueueFrontend.Writers.Write(queue, publication);
         if (routed.Replies is { } addresses)
             (_replies ??= new(_session)).Send(addresses, publication);
         if (routed is { Queues.Count: 0, Replies: null })

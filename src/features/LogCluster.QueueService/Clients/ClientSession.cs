@@ -22,13 +22,13 @@ internal class ClientSession
 #pragma warning restore MA0053
 {
     private readonly MemoryCharge _objects;
-    private readonly VirtualHostRights _hostRights;
+    private readonly VirtualHostPermissions _hostRights;
     private RequestUsage? _usage;
 
     /// <param name="user">The name that the property user-id of its messages must have.</param>
-    public ClientSession(Gateway gateway, Connection connection, string virtualHost, string user, IStrandOwner owner)
+    public ClientSession(QueueFrontend frontend, Connection connection, string virtualHost, string user, IStrandOwner owner)
     {
-        Gateway = gateway;
+        QueueFrontend = frontend;
         Connection = connection;
         (VirtualHost, User) = (virtualHost, user);
         Id = Node.NewId();
@@ -36,13 +36,13 @@ internal class ClientSession
         Alarm = new(Node.Time, Strand.Wake);
         Waits = new(Node, Alarm);
         Rights = new(Node, connection.Caller);
-        _hostRights = new(gateway, connection.Caller);
-        Inflow = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
-        Outflow = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
+        _hostRights = new(frontend, connection.Caller);
+        InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
+        OutboundLimiter = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
     }
 
-    public Gateway Gateway { get; }
+    public QueueFrontend QueueFrontend { get; }
 
     public Connection Connection { get; }
 
@@ -58,15 +58,15 @@ internal class ClientSession
 
     public SessionWaits Waits { get; }
 
-    public SessionRights Rights { get; }
+    public SessionPermissions Rights { get; }
 
-    public Inflow Inflow { get; }
+    public InboundLimiter InboundLimiter { get; }
 
-    public Outflow Outflow { get; }
+    public OutboundLimiter OutboundLimiter { get; }
 
-    public AmqpContext Node => Gateway.Node;
+    public AmqpContext Node => QueueFrontend.Node;
 
-    public TopologyCopy Topology => Gateway.Topology;
+    public TopologyCache Topology => QueueFrontend.Topology;
 
     public Client Client => new(Connection.Caller, AmqpContext.ClientId, "AMQP", Connection);
 
@@ -97,7 +97,7 @@ internal class ClientSession
     public void Stop()
     {
         Alarm.Stop();
-        Outflow.Close();
+        OutboundLimiter.Close();
     }
 
     /// <summary>Deletes the queues that it has exclusively, because its connection has ended.</summary>

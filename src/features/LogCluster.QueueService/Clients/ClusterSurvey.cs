@@ -8,18 +8,18 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>Asks all live brokers about their queues and connections. One that does not respond is left out.</summary>
-internal readonly struct ClusterSurvey(Gateway gateway)
+internal readonly struct ClusterSurvey(QueueFrontend frontend)
 {
     /// <summary>Responds for this node.</summary>
-    public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, Gateway gateway, LeaderTable leaders)
+    public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, QueueFrontend frontend, LeaderTable leaders)
     {
         foreach (var id in survey.Closes)
-            gateway.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, survey.Reason));
-        var connections = survey.WantsConnections ? await gateway.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync() : [];
+            frontend.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, survey.Reason));
+        var connections = survey.WantsConnections ? await frontend.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync() : [];
         return new()
         {
-            MetadataOffset = gateway.Node.Image.NextOffset,
-            Node = survey.WantsMemory ? gateway.Node.Self.Value : 0,
+            MetadataOffset = frontend.Node.Image.NextOffset,
+            Node = survey.WantsMemory ? frontend.Node.Self.Value : 0,
             ResidentBytes = survey.WantsMemory ? Environment.WorkingSet : 0,
             Leaders = await leaders.DescribeAsync(survey.Queues),
             Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
@@ -53,7 +53,7 @@ internal readonly struct ClusterSurvey(Gateway gateway)
     /// <summary>Null stands for a broker that has not responded. A broker of Kafka has no part in AMQP, so it does not count.</summary>
     private async Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
     {
-        var (node, links) = (gateway.Node, gateway.Links);
+        var (node, links) = (frontend.Node, frontend.Links);
         var brokers = node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();
         var results = await brokers.Select(broker => links.CallAsync<SurveyResult>(broker, survey)).InOrderAsync();
         return [.. results.Where((_, index) => !links.RunsKafka(brokers[index]))];

@@ -25,9 +25,9 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     private bool _isRefused;
     private bool _isReturned;
 
-    private DirectSession(Gateway gateway, Connection connection, string virtualHost, string user)
+    private DirectSession(QueueFrontend frontend, Connection connection, string virtualHost, string user)
     {
-        _session = new(gateway, connection, virtualHost, user, this);
+        _session = new(frontend, connection, virtualHost, user, this);
         _publisher = new(this, _session) { Confirms = true };
         _consumers = new(this, _session);
     }
@@ -40,7 +40,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     /// <param name="user">The name that the property user-id of its messages must have.</param>
     /// <param name="hasEveryPermission">For the work that RabbitMQ lets an administrator do without permissions.</param>
     public static async Task UseAsync(
-        Gateway gateway,
+        QueueFrontend frontend,
         Caller caller,
         string virtualHost,
         string user,
@@ -48,8 +48,8 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         bool hasEveryPermission = false
     )
     {
-        using var link = Connect(gateway, caller, virtualHost, hasEveryPermission);
-        var session = new DirectSession(gateway, link.Connection, virtualHost, user);
+        using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
+        var session = new DirectSession(frontend, link.Connection, virtualHost, user);
         session._session.Rights.HasEveryPermission = hasEveryPermission;
         var running = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
         session._session.Strand.Post(() => running.SetResult(session.RunAsync(work)));
@@ -65,10 +65,16 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     }
 
     /// <summary>Lends a session that never runs, for checks that change nothing. Its virtual host need not exist yet.</summary>
-    public static void Inspect(Gateway gateway, Caller caller, string virtualHost, bool hasEveryPermission, Action<ClientSession> check)
+    public static void Inspect(
+        QueueFrontend frontend,
+        Caller caller,
+        string virtualHost,
+        bool hasEveryPermission,
+        Action<ClientSession> check
+    )
     {
-        using var link = Connect(gateway, caller, virtualHost, hasEveryPermission);
-        var session = new DirectSession(gateway, link.Connection, virtualHost, user: "")._session;
+        using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
+        var session = new DirectSession(frontend, link.Connection, virtualHost, user: "")._session;
         session.Rights.HasEveryPermission = hasEveryPermission;
         check(session);
     }
@@ -95,14 +101,14 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         (_isRefused, _isReturned) = (false, false);
         await CallAsync(async () =>
         {
-            await _session.Inflow.AdmitMessageAsync(message.MemoryBytes, incompleteBytes: 0);
+            await _session.InboundLimiter.AdmitMessageAsync(message.MemoryBytes, incompleteBytes: 0);
             try
             {
                 _publisher.Publish(new(exchange, key, Mandatory: true, message, (ulong)body.Length), replyAddress: null);
             }
             catch (AmqpException)
             {
-                _session.Inflow.Drop(message);
+                _session.InboundLimiter.Drop(message);
                 throw;
             }
 
@@ -156,8 +162,8 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
         _session.Alarm.WakeBy(_consumers.DueMs);
         _session.Waits.Check();
-        _session.Inflow.Flush();
-        _session.Outflow.Flush(unsentBytes: 0);
+        _session.InboundLimiter.Flush();
+        _session.OutboundLimiter.Flush(unsentBytes: 0);
         _session.EndTurn();
         if (_hasEnded)
             _session.Stop();
@@ -170,11 +176,11 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         _failure ??= failure as AmqpException ?? new AmqpException(ReplyCode.InternalError, "the node has failed; its log says why");
     }
 
-    private static InnerConnection Connect(Gateway gateway, Caller caller, string virtualHost, bool hasEveryPermission)
+    private static InnerConnection Connect(QueueFrontend frontend, Caller caller, string virtualHost, bool hasEveryPermission)
     {
-        var node = gateway.Node;
+        var node = frontend.Node;
         if (!hasEveryPermission)
-            new VirtualHostRights(gateway, caller).Require(virtualHost);
+            new VirtualHostPermissions(frontend, caller).Require(virtualHost);
         return new(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
     }
 

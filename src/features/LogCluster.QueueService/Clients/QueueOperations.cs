@@ -200,7 +200,7 @@ internal sealed class QueueOperations(ClientSession session)
     {
         if (Node.Authorizer.Policy is null)
             return true;
-        var old = await session.Waits.RetryAsync(session.Gateway.Links.TryFindFirstReleaseAsync, "the other brokers");
+        var old = await session.Waits.RetryAsync(session.QueueFrontend.Links.TryFindFirstReleaseAsync, "the other brokers");
         return old.Count == 0;
     }
 
@@ -272,7 +272,7 @@ internal sealed class QueueOperations(ClientSession session)
         var parts = await Enumerable
             .Range(0, queue.PartitionCount(Node.Image))
             .Select(index =>
-                session.Gateway.Links.CallAsync<QueueCounts>(
+                session.QueueFrontend.Links.CallAsync<QueueCounts>(
                     queue.LeaderOf(index, Node),
                     new QueueInquiry
                     {

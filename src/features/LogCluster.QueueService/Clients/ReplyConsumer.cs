@@ -46,7 +46,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
         _id = Uuid.Read(RandomNumberGenerator.GetBytes(Uuid.SizeBytes));
 #pragma warning restore RS0030
         Address = $"{Prefix}{session.Node.Self.Value}.{_id}";
-        session.Gateway.Addresses.Add(_id, this);
+        session.QueueFrontend.Addresses.Add(_id, this);
     }
 
     public string Tag { get; }
@@ -77,7 +77,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
             VirtualHost = from.VirtualHost,
             Content = content,
         };
-        return from.Node.IsLive(to.Node) && await from.Gateway.Links.CallAsync<QueueCounts>(to.Node, reply) is { Consumers: > 0 };
+        return from.Node.IsLive(to.Node) && await from.QueueFrontend.Links.CallAsync<QueueCounts>(to.Node, reply) is { Consumers: > 0 };
     }
 
     /// <summary>
@@ -110,7 +110,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
     public void End()
     {
         _hasEnded = true;
-        _session.Gateway.Addresses.Remove(_id);
+        _session.QueueFrontend.Addresses.Remove(_id);
         if (HasWork)
             _session.Node.Metrics?.DroppedReplies.Add(_buffered.Count);
         _buffered.Clear();
@@ -141,7 +141,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
 
     private bool TryDeliver(AmqpMessage message)
     {
-        if (_consumers.IsOutputFull || !_session.Outflow.TryAddToOutput(message.Bytes.Length))
+        if (_consumers.IsOutputFull || !_session.OutboundLimiter.TryAddToOutput(message.Bytes.Length))
             return false;
         _consumers.Deliver(Tag, isRedelivered: false, message);
         _consumers.Charge(1, message.Bytes.Length);
@@ -149,7 +149,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
     }
 
     private void Respond(Incoming call, bool exists) =>
-        _session.Gateway.Links.Respond(call, new QueueCounts { Consumers = exists ? 1 : 0 });
+        _session.QueueFrontend.Links.Respond(call, new QueueCounts { Consumers = exists ? 1 : 0 });
 }
 
 internal sealed record ReplyAddress(NodeId Node, Uuid Id);

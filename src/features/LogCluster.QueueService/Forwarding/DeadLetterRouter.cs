@@ -443,4 +443,4 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 }
 
 /// <summary>The parts of a node through which letters leave.</summary>
-internal sealed record ForwardServices(AmqpContext Node, TopologyCopy Topology, WriterTable Writers);
+internal sealed record ForwardServices(AmqpContext Node, TopologyCache Topology, WriterTable Writers);

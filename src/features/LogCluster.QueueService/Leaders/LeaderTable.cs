@@ -14,7 +14,7 @@ namespace LogCluster.QueueService.Leaders;
 /// The queues that this node leads. A message for one starts its leader, and so does <see cref="StartAll"/>. Thread-safe.
 /// </summary>
 internal sealed class LeaderTable(
-    TopologyCopy topology,
+    TopologyCache topology,
     QueueProvisioner provisioner,
     WriterTable writers,
     NodeLinks links,

@@ -153,7 +153,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         var facts = Meter.Describe(node.MonotonicMs);
         facts.Queue = queue.Id;
         facts.Partition = partition;
-        (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.HeldCount));
+        (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.UnackedCount));
         facts.Consumers = ConsumerCount;
         Invariant.Check(facts.Unacknowledged == _channels.Values.Sum(channel => channel.Unacknowledged.Count));
         return facts;

@@ -46,7 +46,7 @@ internal sealed class QueueLeader
     private readonly AmqpQueue _queue;
     private readonly int _partition;
     private readonly IQueueStore _store;
-    private readonly TopologyCopy _topology;
+    private readonly TopologyCache _topology;
     private readonly NodeLinks _links;
     private readonly AmqpContext _node;
     private readonly DeadLetterRouter _router;

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Publishing;
 /// Refuses the messages for which a queue with <c>x-overflow=reject-publish</c> has no room. The writer asks before each batch, so only
 /// writers on several nodes can together exceed a limit. Thread-safe.
 /// </summary>
-internal sealed class LengthGuard(WriterTable writers, TopologyCopy topology, NodeLinks links, AmqpContext node)
+internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     private const int RetryPauseMs = 50;
     private const int MemoryWaitMsMax = 30_000;

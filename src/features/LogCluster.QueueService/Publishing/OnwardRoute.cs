@@ -12,7 +12,7 @@ namespace LogCluster.QueueService.Publishing;
 /// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
 /// Each dead letter needs the rights of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
 /// </summary>
-internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCopy topology, AmqpContext node)
+internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCache topology, AmqpContext node)
 {
     /// <summary>Null if the messages go with the rights of the node.</summary>
     private Sender? Owner { get; } = SenderOf(options.DeadLetterOwner);
@@ -35,7 +35,7 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
         var keys = message.ListKeys();
         var (targets, denial) = Find(message, keys, work);
         var steps = work.ChargedSteps + RoutingTable.ChargedStepsOf(keys);
-        return (targets, denial, node.RoutingDebts.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
+        return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }
 
     /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>

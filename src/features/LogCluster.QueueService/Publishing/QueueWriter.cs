@@ -16,7 +16,7 @@ namespace LogCluster.QueueService.Publishing;
 /// the next takes all that have gathered. It tries for as long as the queue exists. A queue that is deleted counts as having taken its
 /// messages, as in RabbitMQ. Thread-safe.
 /// </summary>
-internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCopy topology, AmqpContext node)
+internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, AmqpContext node)
 {
     /// <summary>Deliveries go before a larger batch. They take more turns of the loop than a write, and would fall behind.</summary>
     private const int CostlyBatchBytes = 64 << 10;
@@ -122,7 +122,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 }
 
 /// <summary>Writes to a temporary queue. Its leader cannot recognise a repeat, so a batch without a response is refused.</summary>
-internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyCopy topology, NodeLinks links, AmqpContext node)
+internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, NodeLinks links, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
 {
     protected override int BatchBytesMax => Knob.Of(48 << 10);
@@ -149,7 +149,7 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
 /// Writes to a topic, as an idempotent producer with acks=all. So a change of the leader neither doubles nor reorders. A batch has the
 /// messages of many users, so it goes with the rights of the node: their channels have checked rights and quotas for each message.
 /// </summary>
-internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCopy topology, AmqpContext node)
+internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCache topology, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
 {
     /// <summary>A batch is in memory twice while it is under way: as it was built, and in its request.</summary>
@@ -168,7 +168,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     private List<Publication>? _undecided;
 
     /// <summary>Null unless it writes to a delayed exchange.</summary>
-    public DelayBrake? Brake { get; init; }
+    public DelayBackpressure? Brake { get; init; }
 
     protected override int BatchBytesMax => Knob.Of(256 << 10);
 

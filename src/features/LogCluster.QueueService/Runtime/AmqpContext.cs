@@ -70,10 +70,10 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     /// <summary>Null on a node that measures nothing.</summary>
     public AmqpMetrics? Metrics { get; init; }
 
-    public AmqpRules Rules { get; init; } = AmqpRules.Right;
+    public AmqpFailpoints Rules { get; init; } = AmqpFailpoints.Right;
 
     /// <summary>By the user who publishes, or who owns the way of a dead letter.</summary>
-    internal RoutingDebts RoutingDebts { get; } = new(runtime.Time);
+    internal RoutingThrottle RoutingThrottle { get; } = new(runtime.Time);
 
     /// <summary>Counts what the temporary queues of each user have on disk. Their limit follows the free space, so it has none.</summary>
     internal MemoryBudget SpilledBytes { get; } = new("AMQP spill files", long.MaxValue);

@@ -32,7 +32,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private static int MessagesPerFill => Knob.Of(256);
 
     private readonly AmqpQueue _queue;
-    private readonly TopologyCopy _topology;
+    private readonly TopologyCache _topology;
     private readonly AmqpContext _node;
     private readonly MemoryCharge _memory;
     private readonly DeliveryWindow _window;
@@ -43,7 +43,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private bool _isClosed;
     private long _rereadAtMs = long.MinValue;
 
-    public MemoryStore(AmqpQueue queue, TopologyCopy topology, AmqpContext node)
+    public MemoryStore(AmqpQueue queue, TopologyCache topology, AmqpContext node)
     {
         (_queue, _topology, _node, _declaration) = (queue, topology, node, queue.Options.Declaration);
         var user = Caller.TryParse(queue.Record.Owner)?.Principal;

@@ -22,7 +22,7 @@ namespace LogCluster.QueueService.Stores;
 /// and no leader, and the logs of the replicas may differ in their finished messages. Started and stopped once.
 /// </para>
 /// </summary>
-internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
+internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
 {
     private const int IntervalMs = 1_000;
     private const int PauseMsMax = 30_000;
@@ -192,7 +192,7 @@ internal sealed class QueueCleaner(TopologyCopy topology, AmqpContext node)
         }
     }
 
-    /// <summary>The mistake against <see cref="AmqpRules.RemovesOnlyFinished"/>.</summary>
+    /// <summary>The mistake against <see cref="AmqpFailpoints.RemovesOnlyFinished"/>.</summary>
     private sealed class AllKnownRecords(IFinishedRecords right) : IFinishedRecords
     {
         public long StartOffset => right.StartOffset;

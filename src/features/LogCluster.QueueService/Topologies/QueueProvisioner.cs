@@ -160,7 +160,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     }
 
     /// <summary>
-    /// The topic counts in the quota of the queue's creator. But its rights may name only the queue: the gateway has checked those, and
+    /// The topic counts in the quota of the queue's creator. But its rights may name only the queue: the frontend has checked those, and
     /// this node then asks in its own name.
     /// </summary>
     private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
@@ -297,7 +297,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private static ChangeResult GroupExists(string id) =>
         Collision($"the group '{id}' exists and is not this queue's; choose another name");
 
-    /// <summary>The gateway tries once more, with a hash in the name.</summary>
+    /// <summary>The frontend tries once more, with a hash in the name.</summary>
     private static ChangeResult Collision(string text) =>
         new()
         {

@@ -10,7 +10,7 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// Decides the changes of the topology on its leader. Each command may be repeated: it creates an object unless the name is taken, or
-/// deletes one by its id. The gateway then judges what it finds in its own copy. A command returns null, or why it is refused.
+/// deletes one by its id. The frontend then judges what it finds in its own copy. A command returns null, or why it is refused.
 /// </summary>
 internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 {

@@ -6,10 +6,10 @@ using System.Web;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Authorization;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaRegistry.State;
 using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry.Calls;
@@ -43,7 +43,7 @@ internal sealed class CallContext
 
     public ParsedSchemas Parsed { get; }
 
-    public Effort Effort { get; } = new();
+    public WorkBudget WorkBudget { get; } = new();
 
     public List<StateRecord> Records { get; } = [];
 
@@ -129,7 +129,7 @@ internal sealed class CallContext
             ?? throw new RefusedCallException(RegistryError.VersionNotFound, $"Version {number} not found.");
     }
 
-    public Schema Parse(StoredSchema stored) => Parsed.Of(stored, State, Effort);
+    public Schema Parse(StoredSchema stored) => Parsed.Of(stored, State, WorkBudget);
 
     /// <summary>Decides a record that needs more memory.</summary>
     public void Add(string change, StateRecord record)

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry.State;
 using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry.Calls;

@@ -1,9 +1,9 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
@@ -81,7 +81,7 @@ internal sealed class Registration
     private SchemaReference Pinned(SchemaReference reference)
     {
         var subject = _call.Subject(reference.Subject, AclOperation.Describe);
-        _call.Effort.Spend(State.Subjects.GetValueOrDefault(subject)?.Count ?? 0);
+        _call.WorkBudget.Spend(State.Subjects.GetValueOrDefault(subject)?.Count ?? 0);
         return new(
             reference.Name,
             subject,
@@ -96,7 +96,7 @@ internal sealed class Registration
                 && !(isNew && target.IsDeleted)
                     ? target.Schema.Source
                     : null,
-            _call.Effort,
+            _call.WorkBudget,
             isNew && State.ValidatesNew(_subject)
         );
 
@@ -104,7 +104,7 @@ internal sealed class Registration
         versions is []
             ? null
             : versions.FindLast(one => one.Schema.Source == _given)
-                ?? _call.Parsed.FindByMeaning(versions, _given, Lenient, State, _call.Effort);
+                ?? _call.Parsed.FindByMeaning(versions, _given, Lenient, State, _call.WorkBudget);
 
     private StoredSchema Admit(List<SubjectVersion> live, List<SubjectVersion> all)
     {
@@ -193,12 +193,12 @@ internal sealed class Registration
                 if (level[0] != "FORWARD")
                     found.AddRange(
                         schema
-                            .ConflictsReading(old, _call.Effort)
+                            .ConflictsReading(old, _call.WorkBudget)
                             .Select(one => $"The new schema (reader) cannot read data of version {version.Version} (writer): {one}")
                     );
                 if (level[0] != "BACKWARD")
                     found.AddRange(
-                        old.ConflictsReading(schema, _call.Effort)
+                        old.ConflictsReading(schema, _call.WorkBudget)
                             .Select(one => $"Version {version.Version} (reader) cannot read data of the new schema (writer): {one}")
                     );
             }

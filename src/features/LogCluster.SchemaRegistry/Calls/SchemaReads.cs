@@ -2,11 +2,11 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Core;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
 using LogCluster.SchemaFormats.Protobuf;
+using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 

@@ -2,10 +2,10 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 

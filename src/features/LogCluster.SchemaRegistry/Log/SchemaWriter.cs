@@ -4,8 +4,8 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.SchemaRegistry.State;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry.State;
 using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry.Log;
@@ -14,7 +14,7 @@ namespace LogCluster.SchemaRegistry.Log;
 /// Creates <c>_schemas</c>, and appends to it where this node leads. A change is decided on the whole log, and appended in the same leader
 /// epoch, so two changes never get one id. Thread-safe.
 /// </summary>
-internal sealed class SchemaWriter(RegistryContext node, SchemaCopy copy)
+internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
 {
     /// <summary>The last version in which a missing group is no error.</summary>
     private const short DescribeVersion = 5;

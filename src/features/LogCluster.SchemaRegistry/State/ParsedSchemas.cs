@@ -18,11 +18,11 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
     public long StateBytesMax => budget.LimitBytes - _cache.LimitBytes;
 
     /// <summary>Throws <see cref="SchemaException"/>.</summary>
-    public Schema Of(StoredSchema stored, RegistryState state, Effort effort)
+    public Schema Of(StoredSchema stored, RegistryState state, WorkBudget effort)
     {
         if (_cache.Find(stored) is { } known)
             return known;
-        var own = new Effort();
+        var own = new WorkBudget();
         try
         {
             var schema = stored.Source.Parse(
@@ -47,7 +47,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
         SchemaSource source,
         Schema schema,
         RegistryState state,
-        Effort effort
+        WorkBudget effort
     )
     {
         var (hash, references) = (HashOf(schema), source.References.ToHashSet());

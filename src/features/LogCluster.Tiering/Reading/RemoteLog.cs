@@ -264,7 +264,7 @@ public sealed record TieringServices(
     Bucket Bucket,
     SegmentCatalog Catalog,
     DownloadCache Cache,
-    TieringRules Rules,
+    TieringFailpoints Rules,
     TimeProvider Time,
     ILogger Logger
 );

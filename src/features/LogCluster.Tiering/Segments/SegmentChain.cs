@@ -15,7 +15,7 @@ public sealed class SegmentChain
     /// <summary>The ends of the segments that the log shares to their end. Only there can a new replica begin.</summary>
     private readonly List<long> _wholeEnds = [];
 
-    public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringRules rules)
+    public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringFailpoints rules)
     {
         (Segments, History) = (segments, history);
         var coveredTo = history.Count > 0 ? history[0].StartOffset : 0;

@@ -17,7 +17,7 @@ namespace LogCluster.Tiering.Upkeep;
 /// Keeps the tiered logs of a node (KIP-405). One loop takes turns, at least each second:
 /// <list type="number">
 /// <item>It finds the replicas of tiered topics, and gives each a <see cref="RemoteLog"/>.</item>
-/// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierUpkeep"/>.</item>
+/// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierMaintenance"/>.</item>
 /// <item>It starts the next copy or deletion of each partition that it leads, a few at a time, beside the loop.</item>
 /// </list>
 /// Partitions whose last copy has failed try one at a time, with growing pauses, because each try leaves a record that stays for good. The
@@ -39,7 +39,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private readonly DeletedTopics _deleted = new(services);
     private readonly Random _random = runtime.OwnRandom();
     private volatile MetadataImage _image = MetadataImage.Empty;
-    private volatile List<TierUpkeep> _logs = [];
+    private volatile List<TierMaintenance> _logs = [];
     private (MetadataImage? Image, IReadOnlyList<Partition>? Partitions) _seen;
 
     private volatile CopyFailures _failures = new(0, 0);
@@ -121,14 +121,14 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         ];
     }
 
-    private TierUpkeep Attach(Partition replica)
+    private TierMaintenance Attach(Partition replica)
     {
         var remote = new RemoteLog(replica, services);
         replica.Log.Tier.Remote = remote;
         return new(remote);
     }
 
-    private bool IsDue(TierUpkeep log, bool isAnyDiskShort)
+    private bool IsDue(TierMaintenance log, bool isAnyDiskShort)
     {
         var replica = log.Remote.Replica;
         if (replica.IsClosed || replica.IsOffline || replica.Log.IsFailed)
@@ -144,14 +144,14 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private bool IsShortOfSpace(Partition replica) => !replica.IsClosed && partitions.Directories.Of(replica.Log).IsShortOfSpace;
 
-    private async Task LookAsync(TierUpkeep log)
+    private async Task LookAsync(TierMaintenance log)
     {
         var replica = log.Remote.Replica;
         var epoch = replica.Leadership.Epoch;
         var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
         var isIdle = log.Transfer.IsCompleted || log.HasTransferred;
         var isRegular = MonotonicMs >= log.DueMs;
-        log.DueMs = LogUpkeep.After(MonotonicMs, IntervalMs);
+        log.DueMs = MaintenanceDeadlines.After(MonotonicMs, IntervalMs);
         try
         {
             await log.Remote.RefreshAsync();
@@ -179,7 +179,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
     }
 
-    private void Observe(TierUpkeep log, bool hasCopyDue) =>
+    private void Observe(TierMaintenance log, bool hasCopyDue) =>
         log.Remote.Observe(hasCopyDue, TrendIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     private void StartTransfers()
@@ -214,7 +214,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private bool HasCopyDue(Partition replica) =>
         replica.Log.Tier.HasCopyDue(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
 
-    private async Task CopyAsync(TierUpkeep log)
+    private async Task CopyAsync(TierMaintenance log)
     {
         var (replica, epoch, id) = (log.Remote.Replica, log.Epoch, Uuid.Random(_random));
         using var copy = replica.Log.Tier.BeginCopy(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
@@ -243,7 +243,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     }
 
     /// <summary>Goes on until a segment waits for its copy, which matters more.</summary>
-    private async Task DeleteAsync(TierUpkeep log)
+    private async Task DeleteAsync(TierMaintenance log)
     {
         var (replica, epoch, deletable, wasTiered) = (log.Remote.Replica, log.Epoch, log.Deletable, log.Remote.Replica.Log.Config.IsTiered);
         foreach (var segment in deletable)
@@ -257,7 +257,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     }
 
     /// <summary>Afterwards the log is due, because the next transfer depends on the result of this one.</summary>
-    private async Task RunAsync(TierUpkeep log, BucketOperation operation, Func<Task> transfer)
+    private async Task RunAsync(TierMaintenance log, BucketOperation operation, Func<Task> transfer)
     {
         var replica = log.Remote.Replica;
         var pauseMs = Math.Min(IntervalMs, PauseMsMax);

@@ -9,7 +9,7 @@ namespace LogCluster.SchemaFormats.Avro;
 /// <summary>
 /// Turns Avro's binary encoding into JSON for people: most unions are their value alone, a decimal a number, and a time ISO 8601.
 /// </summary>
-internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, Effort effort)
+internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBudget effort)
 {
     /// <summary>A longer decimal is shown as bytes, because its digits take quadratic time.</summary>
     public const int DecimalBytesMax = 128;

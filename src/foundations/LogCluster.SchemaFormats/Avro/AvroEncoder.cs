@@ -13,7 +13,7 @@ namespace LogCluster.SchemaFormats.Avro;
 /// branch.
 /// </summary>
 /// <param name="isDefault">The value is the default of a field, for which the specification allows only one form.</param>
-internal sealed class AvroEncoder(Effort effort, bool isDefault)
+internal sealed class AvroEncoder(WorkBudget effort, bool isDefault)
 {
     /// <summary>Null after success. Otherwise the path and the fault, and the output is of no use.</summary>
     public string? TryWrite(AvroType type, JsonElement value, ArrayBufferWriter<byte> output)

@@ -5,7 +5,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>Reads the declarations of Avro. A schema may use the named types of those that the same parser has read before.</summary>
-internal sealed class AvroParser(Effort effort)
+internal sealed class AvroParser(WorkBudget effort)
 {
     private const int NameLengthMax = 500;
     private const int ScaleMax = 1_000;

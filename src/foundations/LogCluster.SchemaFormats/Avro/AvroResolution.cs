@@ -3,7 +3,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>Finds where "Schema Resolution" in Avro's specification would signal an error. Used once.</summary>
-internal sealed class AvroResolution(Effort effort)
+internal sealed class AvroResolution(WorkBudget effort)
 {
     private readonly HashSet<(AvroType, AvroType)> _compared = [];
     private readonly List<Conflict> _conflicts = [];
@@ -40,7 +40,7 @@ internal sealed class AvroResolution(Effort effort)
 
     private bool Matches(AvroType reader, AvroType writer)
     {
-        effort.Spend(Effort.PartSteps + reader.Aliases.Length);
+        effort.Spend(WorkBudget.PartSteps + reader.Aliases.Length);
         return (writer.Kind, reader.Kind) switch
         {
             (>= AvroKind.Int and <= AvroKind.Double, <= AvroKind.Double) => reader.Kind >= writer.Kind,
@@ -52,7 +52,7 @@ internal sealed class AvroResolution(Effort effort)
 
     private void CompareContent(AvroType reader, AvroType writer, string place)
     {
-        effort.Spend(Effort.PartSteps * (reader.Symbols.Length + writer.Symbols.Length + writer.Fields.Length));
+        effort.Spend(WorkBudget.PartSteps * (reader.Symbols.Length + writer.Symbols.Length + writer.Fields.Length));
         if (reader.Element is { } element)
             Compare(element, writer.Element!, $"{place}[]");
         if (reader.SizeBytes != writer.SizeBytes)
@@ -64,7 +64,7 @@ internal sealed class AvroResolution(Effort effort)
         var written = writer.Fields.ToDictionary(field => field.Name, StringComparer.Ordinal);
         foreach (var field in reader.Fields)
         {
-            effort.Spend(Effort.PartSteps * (1 + field.Aliases.Length));
+            effort.Spend(WorkBudget.PartSteps * (1 + field.Aliases.Length));
             var inner = $"{reader.ShortName}.{field.Name}";
             if (field.Aliases.Prepend(field.Name).FirstOrDefault(written.ContainsKey) is { } name)
                 Compare(field.Type, written[name].Type, inner);

@@ -9,7 +9,7 @@ internal sealed class AvroSchema : Schema
 {
     private readonly AvroType _root;
 
-    public AvroSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    public AvroSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
     {
         var parser = new AvroParser(effort);
         foreach (var import in imports)
@@ -33,10 +33,10 @@ internal sealed class AvroSchema : Schema
     /// <summary>Confluent's serializers write the schema "bytes" without a length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
 
-    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
         new AvroResolution(effort).ConflictsOf(_root, ((AvroSchema)writer)._root);
 
-    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) =>
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
         Guard(() =>
         {
             using var discarded = new Utf8JsonWriter(Stream.Null);
@@ -44,10 +44,10 @@ internal sealed class AvroSchema : Schema
             return true;
         });
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort) =>
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort) =>
         Read(payload, json, effort, onlyChecks: false);
 
-    private void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort, bool onlyChecks)
+    private void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort, bool onlyChecks)
     {
         var input = new ByteCursor(payload);
         new AvroDecoder(input, json, effort) { OnlyChecks = onlyChecks }.Read(
@@ -57,7 +57,7 @@ internal sealed class AvroSchema : Schema
             throw new SchemaException("More bytes follow the value.");
     }
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort)
     {
         var encoded = new ArrayBufferWriter<byte>();
         if (new AvroEncoder(effort, isDefault: false).TryWrite(_root, value, encoded) is { } fault)

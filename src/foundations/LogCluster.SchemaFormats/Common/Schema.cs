@@ -17,21 +17,21 @@ public abstract class Schema
     public virtual string Meaning => NormalText;
 
     /// <summary>Says why this schema cannot read all data of another one; empty if it can.</summary>
-    public IReadOnlyList<Conflict> ConflictsReading(Schema writer, Effort effort) =>
+    public IReadOnlyList<Conflict> ConflictsReading(Schema writer, WorkBudget effort) =>
         writer.GetType() == GetType()
             ? Guard(() => Compare(writer, effort))
             : [new("the schema", "the two have different formats", "Keep the format, or use another subject")];
 
     /// <summary>Turns the bytes after the id into JSON, in UTF-8.</summary>
-    public virtual byte[] Decode(ReadOnlyMemory<byte> payload, Effort effort) =>
+    public virtual byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
         Guard(() => JsonForms.Write(json => Read(payload, json, effort)));
 
     /// <summary>Throws unless the bytes after the id are a value of this schema.</summary>
-    public virtual void Validate(ReadOnlyMemory<byte> payload, Effort effort) => Decode(payload, effort);
+    public virtual void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => Decode(payload, effort);
 
     /// <summary>Turns JSON into the bytes after the id.</summary>
     /// <param name="message">The name of a message of Protobuf; null for the first one.</param>
-    public byte[] Encode(ReadOnlyMemory<byte> json, Effort effort, string? message = null) =>
+    public byte[] Encode(ReadOnlyMemory<byte> json, WorkBudget effort, string? message = null) =>
         Guard(() =>
         {
             var output = new ArrayBufferWriter<byte>();
@@ -53,11 +53,11 @@ public abstract class Schema
         }
     }
 
-    private protected abstract List<Conflict> Compare(Schema writer, Effort effort);
+    private protected abstract List<Conflict> Compare(Schema writer, WorkBudget effort);
 
-    private protected abstract void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort);
+    private protected abstract void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort);
 
-    private protected abstract void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort);
+    private protected abstract void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort);
 }
 
 /// <summary>One reason why a reader's schema cannot read the data of a writer's.</summary>

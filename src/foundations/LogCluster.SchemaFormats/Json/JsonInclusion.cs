@@ -8,7 +8,7 @@ namespace LogCluster.SchemaFormats.Json;
 /// Proves that a reader's schema allows every value that a writer's does. Where it finds no proof, it reports a conflict. A writer is a
 /// list of rules that all hold, so to ignore one of its keywords is always safe. Used once.
 /// </summary>
-internal sealed class JsonInclusion(Effort effort)
+internal sealed class JsonInclusion(WorkBudget effort)
 {
     private const string Loosen = "A reader may only allow more than the writer";
     private const int ComparisonSteps = 200;
@@ -73,7 +73,7 @@ internal sealed class JsonInclusion(Effort effort)
 
         void Multiply(List<List<JsonRule>> factor)
         {
-            effort.Spend(Effort.PartSteps * cases.Sum(one => 1L + one.Count) * factor.Sum(one => 1L + one.Count));
+            effort.Spend(WorkBudget.PartSteps * cases.Sum(one => 1L + one.Count) * factor.Sum(one => 1L + one.Count));
             cases = [.. cases.SelectMany(_ => factor, (left, right) => left.Union(right).ToList())];
         }
     }
@@ -196,7 +196,7 @@ internal sealed class JsonInclusion(Effort effort)
 
     private Conflict? CompareObjects(JsonRule reader, List<JsonRule> writer, string place)
     {
-        effort.Spend(Effort.PartSteps * (long)reader.Required.Count * writer.Count);
+        effort.Spend(WorkBudget.PartSteps * (long)reader.Required.Count * writer.Count);
         if (reader.Required.FirstOrDefault(name => !writer.Exists(rule => rule.Required.Contains(name))) is { } missing)
             return new(
                 $"{place}.{missing}",

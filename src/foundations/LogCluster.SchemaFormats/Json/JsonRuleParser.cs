@@ -10,7 +10,7 @@ namespace LogCluster.SchemaFormats.Json;
 /// Used once.
 /// </summary>
 /// <param name="isStrict">Otherwise a <c>$ref</c> without a target allows everything: another registry may have fetched it.</param>
-internal sealed class JsonRuleParser(Effort effort, bool isStrict)
+internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
 {
     /// <summary>A rule takes much more memory than its text.</summary>
     private const int RuleSteps = 1_500;

@@ -12,7 +12,7 @@ internal sealed class JsonSchema : Schema
 
     private readonly JsonRule _root;
 
-    public JsonSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    public JsonSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
     {
         var document = JsonForms.ParseSchema(text);
         _root = new JsonRuleParser(effort, isNew).Parse(document, imports);
@@ -24,24 +24,24 @@ internal sealed class JsonSchema : Schema
 
     public override string NormalText { get; }
 
-    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) =>
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
         Guard(() => Checked(ParsePaid(ByteCursor.AsUtf8(payload), effort), effort));
 
-    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
         new JsonInclusion(effort).Compare(_root, [((JsonSchema)writer)._root], "$") is { } conflict ? [conflict] : [];
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort) =>
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort) =>
         ParsePaid(payload.Span, effort).WriteTo(json);
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort) =>
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort) =>
         output.Write(JsonForms.Write(Checked(value, effort).WriteTo));
 
-    private static JsonElement ParsePaid(ReadOnlySpan<byte> payload, Effort effort)
+    private static JsonElement ParsePaid(ReadOnlySpan<byte> payload, WorkBudget effort)
     {
         effort.Spend(StepsPerByte * payload.Length);
         return JsonForms.Parse(payload);
     }
 
-    private JsonElement Checked(JsonElement value, Effort effort) =>
+    private JsonElement Checked(JsonElement value, WorkBudget effort) =>
         new JsonValidator(effort).FaultOf(_root, value) is { } fault ? throw new SchemaException($"${fault}.") : value;
 }

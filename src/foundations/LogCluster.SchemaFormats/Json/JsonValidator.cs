@@ -7,7 +7,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>Checks values against rules, within an effort. <c>format</c> is only an annotation. Not thread-safe.</summary>
-internal sealed partial class JsonValidator(Effort effort)
+internal sealed partial class JsonValidator(WorkBudget effort)
 {
     /// <summary>A short pattern may repeat its parts into a large automaton.</summary>
     private const int CompilationSteps = 200_000;
@@ -46,7 +46,7 @@ internal sealed partial class JsonValidator(Effort effort)
                     $" does not match {Excerpt.Of(pattern)}",
                 _ => null,
             };
-        effort.Spend(Effort.PartSteps * (seen?.Count ?? 0));
+        effort.Spend(WorkBudget.PartSteps * (seen?.Count ?? 0));
         if (fault is null)
             evaluated?.UnionWith(seen!);
         return fault;
@@ -55,7 +55,7 @@ internal sealed partial class JsonValidator(Effort effort)
     /// <summary>The subschemas of a rule that apply to a property.</summary>
     public List<JsonRule> RulesOf(JsonRule rule, string property)
     {
-        effort.Spend(Effort.PartSteps + property.Length);
+        effort.Spend(WorkBudget.PartSteps + property.Length);
         List<JsonRule> rules = rule["properties"].TryGetValue(property, out var named) ? [named] : [];
         foreach (var (pattern, part) in rule["patternProperties"])
         {
@@ -113,7 +113,7 @@ internal sealed partial class JsonValidator(Effort effort)
     private string? FaultOfObject(JsonRule rule, JsonElement value, JsonRule? rest, HashSet<string>? seen)
     {
         var members = value.Members();
-        effort.Spend((Effort.PartSteps * (long)value.GetPropertyCount()) + (value.SizeBytes() / 8));
+        effort.Spend((WorkBudget.PartSteps * (long)value.GetPropertyCount()) + (value.SizeBytes() / 8));
         foreach (var name in rule.Required)
         {
             effort.Spend(1 + name.Length);
@@ -149,7 +149,7 @@ internal sealed partial class JsonValidator(Effort effort)
 
     private string? FaultOfArray(JsonRule rule, JsonElement value, JsonRule? rest, HashSet<string>? seen)
     {
-        effort.Spend(Effort.PartSteps * (long)value.GetArrayLength());
+        effort.Spend(WorkBudget.PartSteps * (long)value.GetArrayLength());
         if (
             rule.HasUniqueItems
             && value.EnumerateArray().DistinctBy(JsonForms.Identity, StringComparer.Ordinal).Count() < value.GetArrayLength()

@@ -6,7 +6,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// The rules of "Updating a message type" in Protobuf's guide. Names of messages count too, because deserializers find their classes by
 /// them. Used once.
 /// </summary>
-internal sealed class ProtoEvolution(Effort effort)
+internal sealed class ProtoEvolution(WorkBudget effort)
 {
     private const string NewNumber = "Keep the field as it is, or use a new number";
 
@@ -42,7 +42,7 @@ internal sealed class ProtoEvolution(Effort effort)
         using var level = effort.Descend();
         if (!_compared.Add(writer))
             return;
-        effort.Spend((Effort.PartSteps + (long)reader.Name.Length) * (reader.Fields.Count + writer.Fields.Count));
+        effort.Spend((WorkBudget.PartSteps + (long)reader.Name.Length) * (reader.Fields.Count + writer.Fields.Count));
         foreach (var field in reader.Fields.Values)
         {
             var (written, place) = (writer.Fields.GetValueOrDefault(field.Number), $"{reader}.{field.Name}");

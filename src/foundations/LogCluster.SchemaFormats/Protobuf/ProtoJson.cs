@@ -10,7 +10,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// Turns messages into JSON and back. Unlike Protobuf's own mapping, it shows the names of the schema, zeros, and long numbers as numbers,
 /// so that people can search for them.
 /// </summary>
-internal sealed class ProtoJson(Effort effort)
+internal sealed class ProtoJson(WorkBudget effort)
 {
     public void Decode(ProtoMessage message, ReadOnlyMemory<byte> bytes, Utf8JsonWriter json)
     {
@@ -30,7 +30,7 @@ internal sealed class ProtoJson(Effort effort)
         json.WriteStartObject();
         foreach (var field in message.Fields.Values)
         {
-            effort.Spend(Effort.PartSteps + (2L * field.Name.Length));
+            effort.Spend(WorkBudget.PartSteps + (2L * field.Name.Length));
             var values = found.GetValueOrDefault(field.Number);
             if (values is null && field.IsRequired)
                 throw Missing(message, field);

@@ -12,7 +12,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
     public string Text => Constant ?? Encoding.UTF8.GetString(Bytes ?? []);
 
     /// <summary>Reads <c>a.b = 1</c> as <c>a = { b: 1 }</c>.</summary>
-    public static ProtoOption Read(ProtoTokens tokens, Effort effort)
+    public static ProtoOption Read(ProtoTokens tokens, WorkBudget effort)
     {
         using var level = effort.Descend();
         var name = ReadName(tokens, "(", ")");
@@ -44,7 +44,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         return $"({name}";
     }
 
-    private static ProtoOption ReadValue(string name, ProtoTokens tokens, Effort effort)
+    private static ProtoOption ReadValue(string name, ProtoTokens tokens, WorkBudget effort)
     {
         using var level = effort.Descend();
         if (tokens.IsAtString)

@@ -8,7 +8,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// <summary>
 /// Reads a .proto file of proto2, proto3 or edition 2023 into a descriptor, with its names and options not yet resolved. Used once.
 /// </summary>
-internal sealed class ProtoParser(string text, Effort effort)
+internal sealed class ProtoParser(string text, WorkBudget effort)
 {
     public const int FieldNumberMax = (1 << 29) - 1;
 

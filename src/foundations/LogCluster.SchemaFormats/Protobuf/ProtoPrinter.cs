@@ -9,7 +9,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// Prints a resolved descriptor as a .proto file. Messages keep their order, because records name them by their positions. Used once.
 /// </summary>
 /// <param name="isSorted">Sorts imports, enums and fields.</param>
-internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, Effort effort)
+internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, WorkBudget effort)
 {
     private readonly StringBuilder _text = new();
     private int _depth;

@@ -13,10 +13,10 @@ internal sealed partial class ProtoTokens
     private const int TokenSteps = 300;
 
     private readonly string _text;
-    private readonly Effort _effort;
+    private readonly WorkBudget _effort;
     private int _end;
 
-    public ProtoTokens(string text, Effort effort)
+    public ProtoTokens(string text, WorkBudget effort)
     {
         (_text, _effort) = (text, effort);
         Advance();

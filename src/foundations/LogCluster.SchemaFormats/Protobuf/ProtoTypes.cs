@@ -7,7 +7,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// <summary>
 /// The types of a file and its imports, by their full names with a leading dot. To add a file resolves and checks its names.
 /// </summary>
-internal sealed class ProtoTypes(Effort effort)
+internal sealed class ProtoTypes(WorkBudget effort)
 {
     public const int NameLengthMax = 1_000;
 
@@ -63,7 +63,7 @@ internal sealed class ProtoTypes(Effort effort)
 
         string FullName(string name)
         {
-            effort.Spend(Effort.PartSteps * (long)(scope.Length + name.Length));
+            effort.Spend(WorkBudget.PartSteps * (long)(scope.Length + name.Length));
             return names.Add(name) ? $"{scope}.{name}" : throw new SchemaException($"The type {Excerpt.Of(name)} is defined twice.");
         }
     }
@@ -117,7 +117,7 @@ internal sealed class ProtoTypes(Effort effort)
     {
         foreach (var field in fields)
         {
-            effort.Spend(Effort.PartSteps * (long)scope.Length);
+            effort.Spend(WorkBudget.PartSteps * (long)scope.Length);
             var (owner, name) = (MessageOf(field.Extendee, scope), $"{scope}.{field.Name}");
             field.Extendee = owner.Name;
             var linked = Link(field, $"[{name[1..]}]", scope, file);

@@ -22,7 +22,7 @@ internal static class ProtoWire
     }
 
     /// <summary>The values of the known fields, by their numbers. A field that is not repeated has one.</summary>
-    public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, Effort effort)
+    public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget effort)
     {
         var (input, found) = (new ByteCursor(bytes), new SortedDictionary<int, List<ProtoValue>>());
         while (!input.Rest.IsEmpty)
@@ -131,7 +131,7 @@ internal static class ProtoWire
             _ => WireType.Varint,
         };
 
-    private static ProtoValue ReadValue(ByteCursor input, ulong tag, Effort effort)
+    private static ProtoValue ReadValue(ByteCursor input, ulong tag, WorkBudget effort)
     {
         using var level = effort.Descend();
         switch (tag is < 8 or > uint.MaxValue ? WireType.GroupEnd : (WireType)(tag & 7))

@@ -21,7 +21,7 @@ public sealed class ProtobufSchema : Schema
     private readonly List<ProtoMessage> _outermost;
     private readonly Dictionary<string, ProtoMessage> _messages;
 
-    internal ProtobufSchema(string text, List<(string Name, string Text)> imports, Effort effort, bool isNew)
+    internal ProtobufSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
     {
         try
         {
@@ -46,7 +46,7 @@ public sealed class ProtobufSchema : Schema
     public string Serialized => _file.ToByteString().ToBase64();
 
     /// <summary>Also reads a payload without a position, as the first message: kafkajs's registry client writes those.</summary>
-    public override byte[] Decode(ReadOnlyMemory<byte> payload, Effort effort)
+    public override byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort)
     {
         try
         {
@@ -59,12 +59,12 @@ public sealed class ProtobufSchema : Schema
     }
 
     /// <summary>Demands the position, because Confluent's deserializers do.</summary>
-    public override void Validate(ReadOnlyMemory<byte> payload, Effort effort) => base.Decode(payload, effort);
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => base.Decode(payload, effort);
 
-    private protected override List<Conflict> Compare(Schema writer, Effort effort) =>
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
         new ProtoEvolution(effort).ConflictsOf(_messages, ((ProtobufSchema)writer)._outermost.SelectMany(message => message.WithNested));
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, Effort effort)
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort)
     {
         var (message, body) = Locate(payload, countsMapEntries: true, effort);
         var other = Locate(payload, countsMapEntries: false, effort);
@@ -76,7 +76,11 @@ public sealed class ProtobufSchema : Schema
     /// <summary>
     /// Serializers disagree on whether the hidden message of a map has a position: Python's counts it, and JavaScript's does not.
     /// </summary>
-    private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(ReadOnlyMemory<byte> payload, bool countsMapEntries, Effort effort)
+    private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(
+        ReadOnlyMemory<byte> payload,
+        bool countsMapEntries,
+        WorkBudget effort
+    )
     {
         var input = new ByteCursor(payload);
         var count = input.ReadZigzag();
@@ -92,7 +96,7 @@ public sealed class ProtobufSchema : Schema
         return (message, input.Rest);
     }
 
-    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, Effort effort)
+    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, WorkBudget effort)
     {
         try
         {
@@ -105,7 +109,7 @@ public sealed class ProtobufSchema : Schema
         }
     }
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, Effort effort)
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort)
     {
         var wanted = message is null
             ? At(_outermost, 0)
@@ -130,7 +134,7 @@ public sealed class ProtobufSchema : Schema
 }
 
 /// <summary>Loads a file after its imports, each of them once.</summary>
-internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Effort effort)
+internal sealed class ProtoLoader(List<(string Name, string Text)> imports, WorkBudget effort)
 {
     private readonly HashSet<string> _loaded = new(StringComparer.Ordinal);
 
@@ -144,7 +148,7 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Effo
         // Only the parser checks names and nesting, so a descriptor passes it too.
         if (Base64.IsValid(text))
         {
-            effort.Spend(4L * Effort.PartSteps * text.Length);
+            effort.Spend(4L * WorkBudget.PartSteps * text.Length);
             var given = FileDescriptorProto.Parser.ParseFrom(Convert.FromBase64String(text));
             text = new ProtoPrinter(given, Types, isSorted: false, effort).Print(Add(given, isStrict));
         }

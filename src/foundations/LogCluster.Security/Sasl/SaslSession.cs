@@ -14,7 +14,7 @@ namespace LogCluster.Security.Sasl;
 /// handshake the messages are bare frames. Not thread-safe, and unusable after a refusal.
 /// </summary>
 /// <param name="host">The address of the client.</param>
-public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string host, TimeProvider time)
+public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesses, string host, TimeProvider time)
 {
     /// <summary>Limits ApiVersions requests before the login. A client retries if its first version was too new.</summary>
     private const int VersionRequestsMax = 4;
@@ -170,7 +170,7 @@ public sealed class SaslSession(SaslServer server, GuessThrottle guesses, string
     private GuardReply TurnAway(string? knownUser)
     {
         RefusedUser = knownUser;
-        return Refuse(GuessThrottle.Refusal);
+        return Refuse(AuthenticationThrottle.Refusal);
     }
 
     private GuardReply Refuse(string reason, WireWriter? response = null)

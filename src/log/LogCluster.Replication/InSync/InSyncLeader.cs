@@ -275,6 +275,6 @@ internal sealed record ReplicaParameters(
     Uuid TopicId,
     int Partition,
     IReplicaBrokers Brokers,
-    InSyncRules Rules,
+    InSyncFailpoints Rules,
     long ReplicaLagMsMax
 );

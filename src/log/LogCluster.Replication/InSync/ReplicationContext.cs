@@ -37,7 +37,7 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 
-    internal InSyncRules Rules { get; init; } = InSyncRules.Right;
+    internal InSyncFailpoints Rules { get; init; } = InSyncFailpoints.Right;
 
     /// <summary>A clock for time limits: it never goes back, and starts anywhere.</summary>
     internal long MonotonicMs => Time.MonotonicMs();

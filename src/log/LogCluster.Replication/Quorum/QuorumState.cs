@@ -23,7 +23,7 @@ namespace LogCluster.Replication.Quorum;
 internal sealed class QuorumState(
     ReplicaKey self,
     RaftOptions options,
-    QuorumRules rules,
+    QuorumFailpoints rules,
     LogOutline log,
     VoterHistory voters,
     ElectionState election,
@@ -39,7 +39,7 @@ internal sealed class QuorumState(
 
     public RaftOptions Options { get; } = options;
 
-    public QuorumRules Rules { get; } = rules;
+    public QuorumFailpoints Rules { get; } = rules;
 
     public LogOutline Log { get; } = log;
 

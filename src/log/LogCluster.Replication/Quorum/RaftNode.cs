@@ -22,12 +22,12 @@ public sealed class RaftNode
     /// <param name="log">The log as it is on disk; from now on only outputs of this node change it.</param>
     /// <param name="voters">The voter sets in that log.</param>
     public RaftNode(ReplicaKey self, RaftOptions options, ElectionState election, LogOutline log, VoterHistory voters, Random random)
-        : this(self, options, QuorumRules.Right, election, log, voters, random) { }
+        : this(self, options, QuorumFailpoints.Right, election, log, voters, random) { }
 
     internal RaftNode(
         ReplicaKey self,
         RaftOptions options,
-        QuorumRules rules,
+        QuorumFailpoints rules,
         ElectionState election,
         LogOutline log,
         VoterHistory voters,

@@ -329,8 +329,8 @@ public sealed class LogDirectory : IDisposable
     public void WriteHighWatermarks(IEnumerable<KeyValuePair<TopicPartition, long>> highWatermarks) =>
         _logs.Checkpoints.WriteHighWatermarks(highWatermarks);
 
-    /// <summary>Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.UpkeepDue"/> asks for it.</summary>
-    public void MaintainJournal() => JournalUpkeep.Run(Journal, _disk, Path);
+    /// <summary>Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.MaintenanceDue"/> asks for it.</summary>
+    public void MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path);
 
     /// <summary>
     /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean stop. A failed log, or a failure here, leaves

@@ -78,7 +78,7 @@ public sealed class LogJournal : IDisposable
     public Action? EntryAdded { get; set; }
 
     /// <summary>Called in the same way when logs should be flushed or files may be obsolete.</summary>
-    public Action? UpkeepDue { get; set; }
+    public Action? MaintenanceDue { get; set; }
 
     public JournalBypass Bypass { get; } = new();
 
@@ -235,7 +235,7 @@ public sealed class LogJournal : IDisposable
             (_file, _position) = (file, 0);
         }
 
-        UpkeepDue?.Invoke();
+        MaintenanceDue?.Invoke();
     }
 
     private void Note(JournalFrame frame)
@@ -265,7 +265,7 @@ public sealed class LogJournal : IDisposable
     {
         lock (_adding)
             _joined.Add(log);
-        UpkeepDue?.Invoke();
+        MaintenanceDue?.Invoke();
     }
 
     /// <summary>

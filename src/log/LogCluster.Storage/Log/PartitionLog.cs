@@ -338,13 +338,13 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>
-    public LogUpkeep NextUpkeep(long monotonicMs)
+    public MaintenanceDeadlines NextMaintenance(long monotonicMs)
     {
         lock (_local.Sync)
         {
             return !IsUsable
-                ? LogUpkeep.None
-                : new LogUpkeep(
+                ? MaintenanceDeadlines.None
+                : new MaintenanceDeadlines(
                     _local.Files.Unflushed.DueMs(_local.View.LogEndOffset, Config.FlushMs, monotonicMs),
                     RetentionPolicy.DueMs(_local.View, Config),
                     _local.Files.Segments.NextPurgeMs(monotonicMs),

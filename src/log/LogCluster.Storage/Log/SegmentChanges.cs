@@ -18,9 +18,9 @@ internal sealed class SegmentChanges(
 {
     private readonly LinkedList<(LogSegment Segment, DeletionDelay Delay)> _deleted = [];
 
-    /// <summary>When the first deleted files may be unlinked; <see cref="LogUpkeep.Never"/> without any.</summary>
+    /// <summary>When the first deleted files may be unlinked; <see cref="MaintenanceDeadlines.Never"/> without any.</summary>
     public long NextPurgeMs(long monotonicMs) =>
-        _deleted.Count == 0 ? LogUpkeep.Never : _deleted.Min(deleted => deleted.Delay.EndMs(monotonicMs));
+        _deleted.Count == 0 ? MaintenanceDeadlines.Never : _deleted.Min(deleted => deleted.Delay.EndMs(monotonicMs));
 
     /// <summary>Seals the active segment and adds a new one.</summary>
     /// <param name="isKept">False if the active segment is deleted next: a full disk may have no room for its indexes.</param>

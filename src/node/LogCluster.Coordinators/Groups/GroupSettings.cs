@@ -32,12 +32,12 @@ public sealed record GroupSettings
     /// <summary>How long a response waits for its records to be committed.</summary>
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    internal GroupRules Rules { get; init; } = GroupRules.Right;
+    internal GroupFailpoints Rules { get; init; } = GroupFailpoints.Right;
 
-    internal MemberRules MemberRules { get; init; } = MemberRules.Right;
+    internal MemberFailpoints MemberFailpoints { get; init; } = MemberFailpoints.Right;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
-    internal HostRules HostRules { get; init; } = HostRules.Right;
+    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.Right;
 
     public static GroupSettings From(NodeConfig config) =>
         new()

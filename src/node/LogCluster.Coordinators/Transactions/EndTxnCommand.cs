@@ -15,7 +15,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     /// Decides what the request does to the transaction. Without an error, <c>MustWrite</c> is false for a request whose outcome is decided
     /// already.
     /// </summary>
-    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionRules rules)
+    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionFailpoints rules)
     {
         // The producer has begun its next transaction, before each partition has the marker of the last one.
         if (HasOwnEpoch && current.IsEnding && current.NextProducer == (Producer.ProducerId, Producer.ProducerEpoch))
@@ -53,7 +53,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     }
 
     /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
-    public Transaction Next(Transaction current, TransactionRules rules, long wallClockMs)
+    public Transaction Next(Transaction current, TransactionFailpoints rules, long wallClockMs)
     {
         Invariant.Check(!HasOwnEpoch || !rules.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
         var isOngoing = current.State == TransactionState.Ongoing;

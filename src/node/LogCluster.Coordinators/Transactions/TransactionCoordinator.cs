@@ -44,7 +44,7 @@ public sealed class TransactionCoordinator : ICoordinator
         {
             FailureReport = reason => _context.OnFailure(shard, reason),
             SkipsDamage = true,
-            Rules = _settings.HostRules,
+            Rules = _settings.HostFailpoints,
         };
     }
 

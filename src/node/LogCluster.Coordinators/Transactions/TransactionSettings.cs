@@ -26,10 +26,10 @@ public sealed record TransactionSettings
     /// <summary>The epoch of the first producer of a transactional id. The simulator begins near the last one.</summary>
     internal short FirstEpoch { get; init; }
 
-    internal TransactionRules Rules { get; init; } = TransactionRules.Right;
+    internal TransactionFailpoints Rules { get; init; } = TransactionFailpoints.Right;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
-    internal HostRules HostRules { get; init; } = HostRules.Right;
+    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.Right;
 
     public static TransactionSettings From(NodeConfig config) =>
         new()

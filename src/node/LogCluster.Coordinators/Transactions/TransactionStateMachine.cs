@@ -34,7 +34,7 @@ internal sealed class TransactionStateMachine(
 
     public bool HasDerivedState => true;
 
-    private TransactionRules Rules => settings.Rules;
+    private TransactionFailpoints Rules => settings.Rules;
 
     private HostTimers Timers => _timers ?? throw new InvariantViolationException("Only a leader runs commands.");
 

@@ -33,7 +33,7 @@ public sealed class NodeAuthentication
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly Counter<long>? _failures;
-    private readonly GuessThrottle _guesses;
+    private readonly AuthenticationThrottle _guesses;
     private readonly RefusalLog _refusals;
     private readonly bool _nodesShareKey;
     private NodeSettings? _node;
@@ -115,7 +115,7 @@ public sealed class NodeAuthentication
         if (mayLearn && isRight)
             return true;
         var isKnown = servers.Exists(sasl => sasl.Knows(user));
-        var reason = mayLearn ? SaslNames.WrongPassword(user, isKnown).Message : GuessThrottle.Refusal;
+        var reason = mayLearn ? SaslNames.WrongPassword(user, isKnown).Message : AuthenticationThrottle.Refusal;
         ReportRefusal(HttpListener, remote, reason, isKnown ? user : null);
         await Task.Delay(RefusalDelay, _time, CancellationToken.None);
         return false;

@@ -57,7 +57,7 @@ public sealed partial class MetadataQuorum : IDisposable
         PartitionLog log,
         MetaProperties meta,
         MetadataCache cache,
-        HostRules rules
+        HostFailpoints rules
     )
     {
         (_runtime, _settings, _cache, _clusterId) = (runtime, settings, cache, meta.ClusterId);
@@ -155,7 +155,7 @@ public sealed partial class MetadataQuorum : IDisposable
         NodeConfig config,
         LogDirectorySet directories,
         MetadataCache cache,
-        HostRules rules
+        HostFailpoints rules
     )
     {
         var directory = directories.Metadata;

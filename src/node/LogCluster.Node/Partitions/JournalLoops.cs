@@ -22,7 +22,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     {
         directory.Journal.EntryAdded = () => _syncs.Advance(_syncs.Current + 1);
         directory.Journal.Bypass.FlushDue = () => _bypasses.Advance(_bypasses.Current + 1);
-        directory.Journal.UpkeepDue = () => _upkeeps.Advance(_upkeeps.Current + 1);
+        directory.Journal.MaintenanceDue = () => _upkeeps.Advance(_upkeeps.Current + 1);
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
             {
                 var hasRoom = directory.Journal.TrySync();

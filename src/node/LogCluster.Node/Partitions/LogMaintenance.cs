@@ -35,13 +35,15 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly long _retentionIntervalMs;
     private readonly Checkpoint _recoveryPoints;
     private readonly Checkpoint _highWatermarks;
-    private readonly Dictionary<Partition, PartitionUpkeep> _upkeeps = [];
+    private readonly Dictionary<Partition, PartitionMaintenance> _upkeeps = [];
 
     /// <summary>
     /// The partitions, by their next deadline. Each partition is here at most once: a deadline of next week must not stay behind when an
     /// earlier one takes its place.
     /// </summary>
-    private readonly SortedSet<PartitionUpkeep> _queue = new(Comparer<PartitionUpkeep>.Create((a, b) => a.Place.CompareTo(b.Place)));
+    private readonly SortedSet<PartitionMaintenance> _queue = new(
+        Comparer<PartitionMaintenance>.Create((a, b) => a.Place.CompareTo(b.Place))
+    );
     private readonly CancellationTokenSource _stop = new();
     private RetentionRounds _retentionRounds;
     private long _order;
@@ -145,7 +147,7 @@ public sealed partial class LogMaintenance : IDisposable
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_upkeeps.TryGetValue(partition, out var upkeep))
-            _upkeeps[partition] = upkeep = new PartitionUpkeep(partition, _retentionRounds, monotonicMs);
+            _upkeeps[partition] = upkeep = new PartitionMaintenance(partition, _retentionRounds, monotonicMs);
         _queue.Remove(upkeep);
         Enqueue(upkeep, monotonicMs);
     }
@@ -160,10 +162,10 @@ public sealed partial class LogMaintenance : IDisposable
         }
     }
 
-    private void Enqueue(PartitionUpkeep upkeep, long dueMs)
+    private void Enqueue(PartitionMaintenance upkeep, long dueMs)
     {
         upkeep.Place = (dueMs, _order++);
-        if (dueMs != LogUpkeep.Never)
+        if (dueMs != MaintenanceDeadlines.Never)
             _queue.Add(upkeep);
     }
 
@@ -182,7 +184,7 @@ public sealed partial class LogMaintenance : IDisposable
         return false;
     }
 
-    private void Maintain(PartitionUpkeep upkeep, long monotonicMs)
+    private void Maintain(PartitionMaintenance upkeep, long monotonicMs)
     {
         if (upkeep.Partition.IsClosed || upkeep.Partition.IsOffline)
         {

@@ -35,7 +35,7 @@ public sealed class NodeReplication : IDisposable
     private readonly Lock _lock = new();
     private ControllerClient? _controller;
     private volatile InSyncChangeQueue? _changes;
-    private InSyncUpkeep? _upkeep;
+    private IsrMaintenance? _upkeep;
     private bool _mayStart;
     private bool _leadsOthers;
 
@@ -160,7 +160,7 @@ public sealed class NodeReplication : IDisposable
         lock (_lock)
         {
             _changes = new InSyncChangeQueue(new ControllerInSyncChanges(_self, _brokers, controller), _time);
-            _upkeep = new InSyncUpkeep(partitions, _lagMax, _time);
+            _upkeep = new IsrMaintenance(partitions, _lagMax, _time);
             _mayStart = true;
             StartLoops();
         }

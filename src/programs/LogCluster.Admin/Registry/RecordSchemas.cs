@@ -77,7 +77,7 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
         {
             return new(
                 $"{tag}",
-                schema.Decode(tag.PayloadOf(bytes, header), new(Math.Min(Effort.RequestSteps, StepsPerByte * (bytes.Length + 1_000L))))
+                schema.Decode(tag.PayloadOf(bytes, header), new(Math.Min(WorkBudget.RequestSteps, StepsPerByte * (bytes.Length + 1_000L))))
             );
         }
         catch (SchemaException e)
@@ -115,7 +115,7 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
 
     private async Task<Schema> LoadAsync(SchemaTag tag)
     {
-        var effort = new Effort();
+        var effort = new WorkBudget();
         var schema = await registry.ParseAsync(await registry.ReadAsync(tag), effort);
         // One for keys and one for values always stay.
         if (_keptSteps > KeptStepsMax && _known.Count > 2)

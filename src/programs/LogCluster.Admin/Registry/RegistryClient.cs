@@ -92,7 +92,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         );
 
     /// <summary>Reads all that a schema refers to, and parses it. Also throws <see cref="SchemaException"/>.</summary>
-    public async Task<Schema> ParseAsync(SchemaSource source, Effort effort)
+    public async Task<Schema> ParseAsync(SchemaSource source, WorkBudget effort)
     {
         var (targets, open) = (new Dictionary<SchemaReference, SchemaSource>(), new Queue<SchemaReference>(source.References));
         while (targets.Count <= SchemaSource.ImportsMax && open.TryDequeue(out var reference))

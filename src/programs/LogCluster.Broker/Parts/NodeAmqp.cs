@@ -27,7 +27,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     private MetadataImage? _image;
     private volatile QueueNode? _built;
 
-    public AmqpRules Rules => node.Probe.Amqp;
+    public AmqpFailpoints Rules => node.Probe.Amqp;
 
     /// <inheritdoc cref="QueueNode.Outage"/>
     public string? Outage => _built?.Outage;

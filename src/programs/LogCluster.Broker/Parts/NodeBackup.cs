@@ -24,14 +24,14 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     /// <summary>The node runs on the thread pool, and not in the simulator or on the scheduler of a test.</summary>
     private bool _usesPool;
 
-    public BackupRules Rules => node.Probe.Backup;
+    public BackupFailpoints Rules => node.Probe.Backup;
 
     /// <summary>The services of the broker exist now.</summary>
-    public void Open(Func<OpenPlaces, CancellationToken, BackupContext> createContext, Authorizer authorizer)
+    public void Open(Func<OpenRepositories, CancellationToken, BackupContext> createContext, Authorizer authorizer)
     {
         _usesPool = SynchronizationContext.Current is null;
         _service = new(() =>
-            new(createContext(Own(new OpenPlaces(connect, node.Runtime.Time, _stop.Token)), _stop.Token), authorizer, OpenRouter)
+            new(createContext(Own(new OpenRepositories(connect, node.Runtime.Time, _stop.Token)), _stop.Token), authorizer, OpenRouter)
         );
         node.Metrics?.Meter.CreateObservableGauge(
             "logcluster.backup.age",

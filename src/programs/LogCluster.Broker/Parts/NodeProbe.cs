@@ -44,23 +44,23 @@ internal sealed record NodeProbe
     public Func<IMarkerSender, IMarkerSender> Markers { get; init; } = sender => sender;
 
     /// <summary>Replaces the rules of the host of this node's controller.</summary>
-    public HostRules ControllerHost { get; init; } = HostRules.Right;
+    public HostFailpoints ControllerHost { get; init; } = HostFailpoints.Right;
 
     /// <summary>Replaces the log that a group coordinator writes to.</summary>
     public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
 
     /// <summary>Replaces the rules of share partitions.</summary>
-    public QueueRules Queues { get; init; } = QueueRules.Right;
+    public QueueFailpoints Queues { get; init; } = QueueFailpoints.Right;
 
     /// <summary>Replaces the rules of exchanges.</summary>
-    public ExchangeRules Exchanges { get; init; } = ExchangeRules.Right;
+    public ExchangeFailpoints Exchanges { get; init; } = ExchangeFailpoints.Right;
 
     /// <summary>Replaces the rules of AMQP.</summary>
-    public AmqpRules Amqp { get; init; } = AmqpRules.Right;
+    public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.Right;
 
     /// <summary>Replaces the rules of tiered storage.</summary>
-    public TieringRules Tiering { get; init; } = TieringRules.Right;
+    public TieringFailpoints Tiering { get; init; } = TieringFailpoints.Right;
 
     /// <summary>Replaces the rules of backups.</summary>
-    public BackupRules Backup { get; init; } = BackupRules.Right;
+    public BackupFailpoints Backup { get; init; } = BackupFailpoints.Right;
 }

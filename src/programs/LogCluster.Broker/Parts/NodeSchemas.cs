@@ -2,10 +2,10 @@ using LogCluster.Core.Security;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
-using LogCluster.SchemaRegistry;
-using LogCluster.SchemaRegistry.Log;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry;
+using LogCluster.SchemaRegistry.Log;
 
 namespace LogCluster.Broker.Parts;
 

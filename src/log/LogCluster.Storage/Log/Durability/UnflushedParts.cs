@@ -83,12 +83,12 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         return _sealed.Count > 0 || monotonicMs - _lastFlushMs >= flushMs;
     }
 
-    /// <summary>When <see cref="IsDue"/> becomes true; <see cref="LogUpkeep.Never"/> with nothing to flush.</summary>
+    /// <summary>When <see cref="IsDue"/> becomes true; <see cref="MaintenanceDeadlines.Never"/> with nothing to flush.</summary>
     public long DueMs(long logEndOffset, long flushMs, long monotonicMs)
     {
         if (IsDue(logEndOffset, flushMs, monotonicMs))
             return monotonicMs;
-        return _recoveryPoint == logEndOffset ? LogUpkeep.Never : LogUpkeep.After(_lastFlushMs!.Value, flushMs);
+        return _recoveryPoint == logEndOffset ? MaintenanceDeadlines.Never : MaintenanceDeadlines.After(_lastFlushMs!.Value, flushMs);
     }
 
     /// <summary>Plans a flush of everything that is unflushed now. The plan leases the segments until it has run.</summary>

@@ -33,22 +33,22 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it; <see cref="LogUpkeep.Never"/> if
+    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it; <see cref="MaintenanceDeadlines.Never"/> if
     /// nothing ever will.
     /// </summary>
     public static long DueMs(LogView view, LogConfig config)
     {
         if (view.SizeOf(0) + (view.Segments.Length - 1) == 0)
-            return LogUpkeep.Never;
+            return MaintenanceDeadlines.Never;
         if (view.EndOffsetOf(0) <= view.LogStartOffset)
             return 0;
         if (config.IsTiered)
-            return LogUpkeep.Never;
+            return MaintenanceDeadlines.Never;
         if (config.DeletesByRetention && config.RetentionBytes >= 0 && SizeBytes(view) - config.RetentionBytes >= view.SizeOf(0))
             return 0;
         return config.DeletesByRetention && config.RetentionMs >= 0
-            ? LogUpkeep.After(view.NewestMsOf(0) + 1, config.RetentionMs)
-            : LogUpkeep.Never;
+            ? MaintenanceDeadlines.After(view.NewestMsOf(0) + 1, config.RetentionMs)
+            : MaintenanceDeadlines.Never;
     }
 
     /// <summary>
@@ -126,11 +126,11 @@ internal static class RetentionPolicy
 /// <param name="UnlinkMs">When the files of deleted segments can be unlinked. On the monotonic clock.</param>
 /// <param name="HasProducers">Whether there are producers that will expire.</param>
 [StructLayout(LayoutKind.Auto)]
-public readonly record struct LogUpkeep(long FlushMs, long RetentionMs, long UnlinkMs, bool HasProducers)
+public readonly record struct MaintenanceDeadlines(long FlushMs, long RetentionMs, long UnlinkMs, bool HasProducers)
 {
     public const long Never = long.MaxValue;
 
-    public static LogUpkeep None { get; } = new(Never, Never, Never, HasProducers: false);
+    public static MaintenanceDeadlines None { get; } = new(Never, Never, Never, HasProducers: false);
 
     /// <summary>Adds a delay to a time; <see cref="Never"/> instead of an overflow.</summary>
     public static long After(long timeMs, long delayMs) => delayMs >= Never - Math.Max(timeMs, 0) ? Never : timeMs + delayMs;
@@ -145,7 +145,7 @@ internal sealed class DeletionDelay(long delayMs)
     private long? _endMs;
 
     /// <summary>When the wait ends, on the monotonic clock.</summary>
-    public long EndMs(long monotonicMs) => _endMs ??= LogUpkeep.After(monotonicMs, delayMs);
+    public long EndMs(long monotonicMs) => _endMs ??= MaintenanceDeadlines.After(monotonicMs, delayMs);
 
     public bool IsOver(long monotonicMs) => EndMs(monotonicMs) <= monotonicMs;
 }

@@ -25,7 +25,7 @@ internal static class Syncs
         }
     }
 
-    private static ErrorCode Check(ClassicGroup group, SyncCommand sync, GroupRules rules)
+    private static ErrorCode Check(ClassicGroup group, SyncCommand sync, GroupFailpoints rules)
     {
         if (group.State == ClassicGroupState.Dead)
             return ErrorCode.CoordinatorNotAvailable;

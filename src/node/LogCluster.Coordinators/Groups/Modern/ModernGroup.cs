@@ -190,13 +190,13 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
         if ((commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
             return ErrorCode.None;
         if (Find(commit.MemberId) is not { } member)
-            return settings.MemberRules.CommitOfStranger;
+            return settings.MemberFailpoints.CommitOfStranger;
         if (!commit.IsTransactional && !commit.KnowsMemberEpochs && !UsesClassicProtocol(member))
             return ErrorCode.UnsupportedVersion;
         if (commit.Epoch == member.Epoch)
             return ErrorCode.None;
         var ownsAll = commit.Partitions.All(partition =>
-            settings.MemberRules.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id))
+            settings.MemberFailpoints.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id))
         );
         return commit.Epoch < member.Epoch && ownsAll ? ErrorCode.None : WrongEpochOf(member);
     }
@@ -226,7 +226,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     public override void Resume(GroupDecisionBuilder decision)
     {
-        foreach (var member in Members.Where(_ => decision.Settings.MemberRules.WatchesLoadedMembers))
+        foreach (var member in Members.Where(_ => decision.Settings.MemberFailpoints.WatchesLoadedMembers))
         {
             this.RestartSession(member, decision);
             this.WatchRevocation(member, decision);

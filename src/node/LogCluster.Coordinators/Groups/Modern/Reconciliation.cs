@@ -32,7 +32,7 @@ internal static class Reconciliation
         /// <summary>Changes nothing. Returns the same object if the member cannot move now.</summary>
         public TMember NextStep(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
-            var rules = decision.Settings.MemberRules;
+            var rules = decision.Settings.MemberFailpoints;
             if (!HasRevoked(member.Revoking))
                 return member;
             // The target stays as it is, so each member gets its partitions back after the hold.

@@ -71,7 +71,7 @@ internal static class BackupVerifyCommand
         }
     }
 
-    private static async Task<BackupArchive> FindAsync(BackupPlace place, string? id)
+    private static async Task<BackupArchive> FindAsync(BackupRepository place, string? id)
     {
         var found = (await place.FindBackupsAsync()).FindAll(one => id is null || one.Archive.Id == id);
         var listed = string.Join(", ", found.Select(one => $"{one.Archive.Id} (until {TimeText.ToIso(one.Newest.TimeMs)})"));

@@ -1,0 +1,118 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Runtime;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>
+/// Runs one restore at a time, and keeps the report of the last. A request that cannot be served throws
+/// <see cref="InvalidDataException"/>. Thread-safe.
+/// </summary>
+internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
+{
+    private readonly AsyncLock _turn = new();
+    private volatile Job? _job;
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Null without a restore, and after one that another director has to go on with.</summary>
+    public BackupResponse.RestoreReport? Report => _job?.Plan.Report;
+
+    public async Task<BackupResponse.RestoreReport> PreviewAsync(BackupRequest request) =>
+        (await RestorePlanner.PlanAsync(node, steps, request)).Report;
+
+    /// <summary>The request of the running restore gets its report. With other options, that restore goes on under them.</summary>
+    public async Task<BackupResponse.RestoreReport> BeginAsync(BackupRequest request)
+    {
+        using var turn = await _turn.AcquireAsync();
+        if (_job is { Plan: { Report.IsRunning: true, Request: var running } } job)
+        {
+            if (
+                (running.Scope, running.Name, running.VirtualHost, running.NewName, running.AtMs)
+                != (request.Scope, request.Name, request.VirtualHost, request.NewName, request.AtMs)
+            )
+                throw new InvalidDataException("another restore is running; wait for it, or end it with logctl restore cancel");
+            if (VersionPrefix.Encode(running).AsSpan().SequenceEqual(VersionPrefix.Encode(request)))
+                return job.Plan.Report;
+        }
+
+        await StopAsync();
+        var plan = await RestorePlanner.PlanAsync(node, steps, request);
+        (plan.Report.RunId, plan.Report.IsRunning) = (node.NewId(), true);
+        var next = _job = new(plan, new());
+        _running = RunAsync(next);
+        return plan.Report;
+    }
+
+    /// <summary>Stops the restore, and deletes the topics that are not complete. Their queues go with them.</summary>
+    public async Task CancelAsync()
+    {
+        using var turn = await _turn.AcquireAsync();
+        await StopAsync();
+        var image = await node.FetchImageAsync();
+        var topology = await Definitions.FindTopologyAsync(node);
+        foreach (var name in image.Topics.Keys.Where(image.IsRestoring))
+        {
+            // The group of a queue that was never declared would keep its name from the next one.
+            var group = new ConfigResource(ConfigResource.GroupType, name);
+            var queueId = QueueResources.QueueIdOf(ConfigResource.Topic(name), image);
+            if (
+                queueId == QueueResources.QueueIdOf(group, image)
+                && Uuid.TryParse(queueId, out var id)
+                && topology?.DeclarationOf(id) is null
+            )
+                await node.ConfigureAsync([group], (QueueResources.IdKey, null));
+            var result = (
+                await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = image.Topics[name].Id }] })
+            ).Responses[0];
+            BackupContext.Check(result.ErrorCode, result.ErrorMessage);
+        }
+
+        await node.FetchImageAsync();
+    }
+
+    /// <summary>Lets the records of these topics expire, if they are restored and complete.</summary>
+    public async Task ReleaseAsync(List<string> topics)
+    {
+        var image = await node.FetchImageAsync();
+        var complete = topics
+            .Distinct(StringComparer.Ordinal)
+            .Where(name => image.RestoreSourceOf(name) is not null && !image.IsRestoring(name));
+        await node.ConfigureAsync(complete.Select(ConfigResource.Topic), (MetadataImage.RestoreSourceKey, null));
+    }
+
+    private Task StopAsync()
+    {
+        _job?.Stop.Cancel();
+        return _running;
+    }
+
+    private async Task RunAsync(Job job)
+    {
+        var report = job.Plan.Report;
+        using var stopping = node.Stopping.Register(job.Stop.Cancel);
+        await Task.Yield();
+        try
+        {
+            await new RestoreRun(node, steps, job.Plan, new(node, report, job.Stop.Token)).RunAsync();
+            report.Problem = "";
+        }
+        catch (OperationCanceledException)
+        {
+            report.Problem = "it was cancelled";
+            _job = job.Stop.IsCancellationRequested && node.IsDirector ? job : null;
+        }
+        catch (Exception e)
+        {
+            report.Problem = e.Message.TrimEnd('.');
+            if (BackupContext.IsExpected(e))
+                node.Log.LogRestoreFailed(report.Problem);
+            else
+                node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "restore", e);
+        }
+
+        report.IsRunning = false;
+    }
+
+    private sealed record Job(RestorePlan Plan, CancellationTokenSource Stop);
+}

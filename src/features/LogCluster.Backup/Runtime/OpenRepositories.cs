@@ -1,0 +1,51 @@
+using LogCluster.Storage.Objects;
+
+namespace LogCluster.Backup.Runtime;
+
+/// <summary>The places of backups that this node has used, each with its client. Only administrators name new ones. Thread-safe.</summary>
+/// <param name="stop">Fails all their calls.</param>
+public sealed class OpenRepositories(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
+{
+    private readonly Dictionary<BucketAddress, IObjectStore> _stores = [];
+
+    /// <summary>Throws <see cref="InvalidDataException"/> for a wrong address.</summary>
+    public BackupRepository At(string text)
+    {
+        var address = Parse(text);
+        lock (_stores)
+        {
+            if (!_stores.TryGetValue(address, out var store))
+                _stores[address] = store = connect(address);
+            return new(address, store, time, stop);
+        }
+    }
+
+    public void Dispose()
+    {
+        lock (_stores)
+        {
+            foreach (var store in _stores.Values)
+                store.Dispose();
+        }
+    }
+
+    private static BucketAddress Parse(string text)
+    {
+        try
+        {
+            return BucketAddress.Parse(text, "the address of a backup") switch
+            {
+                { Directory: null } bucket => bucket,
+                { Directory: { } path } local when Path.IsPathRooted(path) => local with
+                {
+                    Directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)),
+                },
+                _ => throw new InvalidDataException("the directory of a backup needs an absolute path"),
+            };
+        }
+        catch (FormatException e)
+        {
+            throw new InvalidDataException(e.Message.TrimEnd('.'), e);
+        }
+    }
+}

@@ -1,0 +1,237 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+using LogCluster.Networking;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// The connection of one client of the gateway to one other broker. It keeps the order of the calls, never repeats a request, and never
+/// connects again. Requests have no timeout here: <see cref="UpstreamConnections"/> disposes a link that hangs. Thread-safe.
+/// </summary>
+internal sealed partial class UpstreamConnection : IDisposable
+{
+    /// <summary>The first version of ApiVersions with tagged fields.</summary>
+    private const short SignalVersion = 3;
+
+    private static readonly TimeSpan ConnectTimeMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly GatewayNode _node;
+    private readonly BrokerWatch? _watch;
+    private readonly BrokerImage? _broker;
+    private readonly AsyncLock _order = new();
+    private readonly CancellationTokenSource _ended = new();
+    private readonly TaskCompletionSource<BrokerClient?> _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile BrokerClient? _connection;
+
+    /// <summary>The requests under way for which the link ends if its broker hangs, and those for which it must stay.</summary>
+    private int _impatientCount;
+    private int _patientCount;
+
+    /// <summary>Guards the next two. The response to the greeting may have to overdraw, too.</summary>
+    private readonly Lock _overdrafts = new();
+    private BrokerClient? _dialled;
+    private bool _mayOverdraw;
+
+    /// <param name="client">Null makes a link that is broken from its start.</param>
+    public UpstreamConnection(GatewayNode node, NodeId broker, ForwardedClient? client)
+    {
+        _node = node;
+        _watch = node.WatchOf(broker);
+        _broker = _watch?.Broker;
+        CreatedAt = node.Time.GetTimestamp();
+        RunAsync(client).OnFailure(node.Report);
+    }
+
+    public long CreatedAt { get; }
+
+    public bool IsBroken => _ended.IsCancellationRequested || _connection is { IsBroken: true };
+
+    /// <summary>The broker has accepted the client, even if the link has broken since.</summary>
+    public bool WasOpened => _connection is not null;
+
+    /// <summary>The broker is fenced, or has started again.</summary>
+    public bool IsOutdated =>
+        _broker is null
+        || _node.Metadata.Current.Brokers.GetValueOrDefault(_broker.Id) is not { IsFenced: false } now
+        || now.Epoch != _broker.Epoch;
+
+    /// <summary>A fetch whose response came too late for its client. The link gets no other until it has ended.</summary>
+    public Task LateFetch { get; set; } = Task.CompletedTask;
+
+    /// <summary>How long the broker took for the last fetch that was hurried.</summary>
+    public TimeSpan FetchDelay { get; set; }
+
+    /// <summary>
+    /// Completes when the request's bytes are no longer needed, with the wait for the response. That gives null if the link breaks, or
+    /// no response is expected.
+    /// </summary>
+    public async Task<Task<BrokerResponse<TResponse>?>> SendAsync<TRequest, TResponse>(
+        IRequest<TRequest, TResponse> request,
+        short version,
+        string? clientId,
+        bool expectsResponse
+    )
+        where TRequest : class, IRequest<TRequest, TResponse>
+        where TResponse : class, IMessage<TResponse>
+    {
+        Task<BrokerResponse<TResponse>>? pending = null;
+        Count(TRequest.Key, 1);
+        try
+        {
+            using var turn = await _order.AcquireAsync();
+            if (await _opened.Task is { } connection)
+                pending = await connection.ForwardAsync(request, version, clientId ?? "", expectsResponse);
+        }
+        catch (IOException)
+        {
+            // The missing response tells the caller.
+        }
+
+        return ReceiveAsync(pending);
+
+        async Task<BrokerResponse<TResponse>?> ReceiveAsync(Task<BrokerResponse<TResponse>>? response)
+        {
+            try
+            {
+                if (response is null)
+                    return null;
+                var received = await response;
+                _watch!.OnResponse();
+                return received;
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+            finally
+            {
+                Count(TRequest.Key, -1);
+            }
+        }
+    }
+
+    /// <summary>Ends the link if its broker hangs, and the partitions of other brokers have to wait for it. Call it at intervals.</summary>
+    public void EndIfHanging(CancellationToken clientLeft)
+    {
+        if (_watch is null || Volatile.Read(ref _impatientCount) == 0)
+            return;
+        _watch.ProbeIfSilent(clientLeft);
+        if (_watch.IsHanging && Volatile.Read(ref _patientCount) == 0)
+            Dispose();
+    }
+
+    /// <summary>Has the broker respond to its waiting fetch now. Without one, this is only a sign of life.</summary>
+    public void CompleteFetchNow() => SignalAsync(new()).OnFailure(_node.Report);
+
+    /// <summary>Ends the link, and tells the broker that no node is to blame. Deliveries of its queues then count as attempts.</summary>
+    public async Task LeaveAsync()
+    {
+        using (_node.Time.CreateTimer(_ => Dispose(), null, CloseTimeout, Timeout.InfiniteTimeSpan))
+            await SignalAsync(new() { HasClientLeft = true });
+        Dispose();
+    }
+
+    /// <inheritdoc cref="IFrameChannel.Overdraw"/>
+    public void Overdraw(bool isAllowed)
+    {
+        lock (_overdrafts)
+        {
+            _mayOverdraw = isAllowed;
+            _dialled?.Overdraw(isAllowed);
+        }
+    }
+
+    public void Dispose() => _ended.Cancel();
+
+    /// <summary>
+    /// A broker that wakes may still run the requests of an ended link. For a commit or the end of a transaction, that must not come after
+    /// the client's next one, so those wait for the fencing. A fetch needs neither: its client goes on without it.
+    /// </summary>
+    private void Count(ApiKey key, int change)
+    {
+        if (key is ApiKey.Produce or ApiKey.ShareFetch or ApiKey.ShareAcknowledge or ApiKey.ListOffsets or ApiKey.OffsetForLeaderEpoch)
+            Interlocked.Add(ref _impatientCount, change);
+        else if (key is not (ApiKey.Fetch or ApiKey.ApiVersions))
+            Interlocked.Add(ref _patientCount, change);
+    }
+
+    private async Task SignalAsync(ApiVersionsRequest signal) =>
+        await await SendAsync(signal, SignalVersion, clientId: null, expectsResponse: false);
+
+    private async Task RunAsync(ForwardedClient? client)
+    {
+        try
+        {
+            if (client is null || _watch is not { Address: { } address, IsHanging: false } || IsOutdated)
+                return;
+            using var place = _node.Listeners.TryLendPlace();
+            if (place is null)
+                LogGatewayRefused(_node.Log, _broker!.Id, "the clients of this node have used up their share of the open files");
+            else
+                await StayConnectedAsync(address, client);
+        }
+        catch (IOException)
+        {
+            // The client gets retriable errors, and UpstreamConnections reports a trouble that lasts.
+        }
+        finally
+        {
+            Dispose();
+            _opened.TrySetResult(null);
+        }
+    }
+
+    private async Task StayConnectedAsync(PeerAddress address, ForwardedClient client)
+    {
+        var runtime = _node.Runtime;
+        var dialer = runtime.ToBrokersWithin(runtime.Budgets.GatewayParts.ShareOf(client.Caller.Principal));
+        // This id is none of a node, so the link gets none of the memory that is reserved for replication.
+        using var connection = await BrokerClient.ConnectAsync(dialer, address, "gateway", _node.Time, ConnectTimeMax, _ended.Token);
+        using var end = _ended.Token.Register(connection.Dispose);
+        lock (_overdrafts)
+            (_dialled = connection).Overdraw(_mayOverdraw);
+        var greeting = NodeSoftware.NewRequest();
+        greeting.Forwards = new()
+        {
+            Caller = $"{client.Caller}",
+            IsTokenAuthenticated = client.Caller.IsTokenAuthenticated,
+            IsSplit = client.IsSplit,
+            ClusterId = _node.ClusterId,
+            NodeId = _broker!.Id.Value,
+        };
+        using (var response = await connection.SendAsync(greeting, SignalVersion, ConnectTimeMax))
+        {
+            // A broker that has skipped the field would serve the client with the rights of this node.
+            if (!response.Body.TookClient)
+            {
+                LogGatewayRefused(_node.Log, _broker.Id, ReasonOf(response.Body.ErrorCode));
+                return;
+            }
+        }
+
+        _connection = connection;
+        _opened.SetResult(connection);
+        await connection.Closed;
+    }
+
+    private static string ReasonOf(ErrorCode refusal) =>
+        refusal switch
+        {
+            ErrorCode.None => "it runs Kafka or an older LogCluster",
+            ErrorCode.ClusterAuthorizationFailed => "this node lacks CLUSTER_ACTION, or the two have different listeners between brokers",
+            ErrorCode.RebootstrapRequired => "another node responds at its address",
+            _ => $"it responds with {refusal}",
+        };
+
+    [LoggerMessage(
+        EventId = EventIds.GatewayRefused,
+        Level = LogLevel.Warning,
+        Message = "The gateway cannot forward requests to broker {Broker}: {Reason}"
+    )]
+    private static partial void LogGatewayRefused(ILogger logger, NodeId broker, string reason);
+}

@@ -1,0 +1,118 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Networking;
+using LogCluster.Node.Runtime;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// The links of one client connection. They open when first needed, and end with it, or when their broker hangs or is fenced. A client
+/// knows no other broker to turn to. So if this node stays cut off, it closes the connection, and the balancer may choose another.
+/// Thread-safe.
+/// </summary>
+internal sealed partial class UpstreamConnections(GatewayNode node, Connection connection)
+{
+    private static readonly TimeSpan ReviewInterval = ShareSessions.GatewaySilenceMax / 2;
+    private static readonly TimeSpan ReconnectPause = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>Longer than the controller needs to fence a dead broker, and half of the clients' default timeout.</summary>
+    private static readonly TimeSpan TroubleMax = TimeSpan.FromSeconds(15);
+
+    private readonly Lock _lock = new();
+    private readonly SortedDictionary<NodeId, UpstreamConnection> _links = [];
+    private readonly OffsetMonitor _end = new(node.Time);
+    private bool _isEnded;
+
+    /// <summary>False for a tool whose connection passes whole. That has at most one link, and ends with it.</summary>
+    public bool IsSplit { get; set; } = true;
+
+    /// <summary>The client may hold locks. Their leaders blame it for an expiry only while they hear from the gateway.</summary>
+    public bool HasShareSession { get; set; }
+
+    /// <summary>Returns the link to a broker. A broken one is replaced, unless it has just failed to open.</summary>
+    public UpstreamConnection To(NodeId broker)
+    {
+        lock (_lock)
+        {
+            if (
+                _links.TryGetValue(broker, out var link) && !(IsSplit && link.IsBroken && (link.WasOpened || AgeOf(link) >= ReconnectPause))
+            )
+                return link;
+            return _links[broker] = new(node, broker, _isEnded ? null : new(connection.Caller, IsSplit));
+        }
+    }
+
+    /// <summary>Watches the links until the connection ends, and then ends them. Call it once.</summary>
+    public async Task RunAsync()
+    {
+        using var closing = connection.Closing.Register(_end.Close);
+        _ = EndWithPeerAsync();
+        var wellAt = node.Time.GetTimestamp();
+        while (await _end.WaitForAsync(1, ReviewInterval) == WaitOutcome.TimedOut)
+        {
+            var trouble = Review();
+            // While a request waits, the connection reads nothing, and so does not end with its peer.
+            if (trouble is null && !connection.IsAbandoned)
+                wellAt = node.Time.GetTimestamp();
+            if (node.Time.GetElapsedTime(wellAt) < TroubleMax)
+                continue;
+            if (trouble is not null)
+                LogGatewayCutOff(node.Log, connection.Remote, trouble);
+            connection.Dismiss();
+        }
+
+        lock (_lock)
+            _isEnded = true;
+        foreach (var (_, link) in Snapshot())
+        {
+            if (connection.IsDismissed)
+                link.Dispose();
+            else
+                link.LeaveAsync().OnFailure(node.Report);
+        }
+    }
+
+    private async Task EndWithPeerAsync()
+    {
+        await connection.Closed;
+        _end.Close();
+    }
+
+    /// <summary>Ends the links to hanging and fenced brokers. Returns what this node cannot reach; null if all is well.</summary>
+    private string? Review()
+    {
+        var trouble = IsSplit && node.Gate.IsInDoubt ? "the active controller" : null;
+        foreach (var (broker, link) in Snapshot())
+        {
+            if (IsSplit)
+                link.EndIfHanging(connection.Closing);
+            if (!IsSplit && link.IsBroken)
+                connection.Dismiss();
+            else if (link.IsOutdated)
+                link.Dispose();
+            else if (!link.LateFetch.IsCompleted || (!link.WasOpened && AgeOf(link) < TroubleMax - ReviewInterval))
+                trouble = $"broker {broker}";
+            else if (HasShareSession && connection.InFlight == 0)
+                link.CompleteFetchNow();
+        }
+
+        return trouble;
+    }
+
+    private TimeSpan AgeOf(UpstreamConnection link) => node.Time.GetElapsedTime(link.CreatedAt);
+
+    private List<KeyValuePair<NodeId, UpstreamConnection>> Snapshot()
+    {
+        lock (_lock)
+            return [.. _links];
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.GatewayCutOff,
+        Level = LogLevel.Warning,
+        Message = "The gateway closed the connection of {Remote}, so that it may try another node: this one cannot reach {Missing}"
+    )]
+    private static partial void LogGatewayCutOff(ILogger logger, PeerAddress remote, string missing);
+}

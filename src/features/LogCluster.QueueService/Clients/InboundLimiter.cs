@@ -1,0 +1,96 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Waiting;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// Limits what a connection has read and not finished. At a limit it reads no further, so TCP holds the client back. Messages count apart
+/// from other methods: a connection whose publishes are stuck still acknowledges, until its next publish. The receiving loop admits, and
+/// the strand releases.
+/// </summary>
+/// <param name="budget">The share of the connection's user in the budget for publishes.</param>
+/// <param name="onWaiting">Called when the receiving loop begins to wait.</param>
+internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action onWaiting, CancellationToken closing)
+{
+    private const long NotWaiting = long.MaxValue;
+
+    /// <summary>A connection gets this part of the free budget, so those that are stuck leave some for the others.</summary>
+    private const int BudgetParts = 16;
+
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
+
+    private static int PendingMethodBytes => Knob.Of(256 << 10);
+
+    private static int PendingMessageBytes => Knob.Of(2 << 20);
+
+    private readonly OffsetMonitor _releasedMethods = new(node.Time);
+    private readonly OffsetMonitor _releasedMessages = new(node.Time);
+    private (long Methods, long Messages) _admitted;
+    private (long Methods, long Messages) _released;
+    private long _waitingSinceMs = NotWaiting;
+
+    public MemoryBudget Budget => budget;
+
+    /// <summary>Since when the receiving loop waits, on the monotonic clock; <see cref="long.MaxValue"/> while it reads.</summary>
+    public long WaitingSinceMs => Volatile.Read(ref _waitingSinceMs);
+
+    public ValueTask AdmitMethodAsync(int bytes)
+    {
+        var needed = _admitted.Methods - PendingMethodBytes;
+        _admitted.Methods += bytes;
+        return _releasedMethods.Current >= needed ? default : WaitAsync(_releasedMethods, needed, 0, 0);
+    }
+
+    /// <summary>Also acquires the bytes from <see cref="Budget"/>, to which the message's last owner returns them.</summary>
+    /// <param name="incompleteBytes">Those of messages that are still arriving on other channels.</param>
+    public ValueTask AdmitMessageAsync(int bytes, long incompleteBytes)
+    {
+        var needed = _admitted.Messages - incompleteBytes - Math.Min(PendingMessageBytes, Budget.FreeBytes / BudgetParts);
+        _admitted.Messages += bytes;
+        if (_releasedMessages.Current < needed)
+            return WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
+        return Budget.TryAcquire(bytes) ? default : WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
+    }
+
+    public void ReleaseMethod(int bytes) => _released.Methods += bytes;
+
+    public void ReleaseMessage(int bytes) => _released.Messages += bytes;
+
+    /// <summary>Releases a message that goes to no queue, from the budget too.</summary>
+    public void Drop(AmqpMessage message)
+    {
+        ReleaseMessage(message.MemoryBytes);
+        Budget.Release(message.MemoryBytes);
+    }
+
+    /// <summary>Lets the receiving loop see the releases of this turn.</summary>
+    public void Flush()
+    {
+        _releasedMethods.Advance(_released.Methods);
+        _releasedMessages.Advance(_released.Messages);
+    }
+
+    private async ValueTask WaitAsync(OffsetMonitor released, long needed, int budgetBytes, long incompleteBytes)
+    {
+        Volatile.Write(ref _waitingSinceMs, node.MonotonicMs);
+        onWaiting();
+        try
+        {
+            while (await released.WaitForAsync(needed, CheckInterval) != WaitOutcome.Reached)
+                closing.ThrowIfCancellationRequested();
+            if (budgetBytes > 0)
+                await Budget.AcquireAsync(budgetBytes, incompleteBytes, closing);
+        }
+        catch (OperationCanceledException e)
+        {
+            throw new IOException("The connection was closed while it waited for memory.", e);
+        }
+        finally
+        {
+            Volatile.Write(ref _waitingSinceMs, NotWaiting);
+        }
+    }
+}

@@ -1,0 +1,214 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// Limits the messages that are on their way to one client, from their arrival on this node until the socket has them. Credit alone cannot,
+/// because its last message may have any size. A connection may hold as much as it leaves free of its user's share.
+/// <para>
+/// A report for which there is no room is dropped at once, and its messages go back to their queue. Its attachment gets no credit until the
+/// memory for that report is reserved. So the messages wait in their queues, and nothing that holds memory waits for more.
+/// </para>
+/// Only <see cref="TryAdmit"/> may be called outside the strand.
+/// </summary>
+internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session)
+{
+    /// <summary>Credit is this part of the free memory, so that ordinary reports fit.</summary>
+    private const int CreditParts = 32;
+
+    /// <summary>A reservation ends soon, because its queue may be empty by now. Each further refusal doubles its time.</summary>
+    private const int ReservationMsMin = 100;
+    private const int ReservationDoublingsMax = 5;
+
+    private const int CheckIntervalMs = 5_000;
+
+    private static readonly TimeSpan StallMax = TimeSpan.FromSeconds(30);
+
+    /// <summary>The same while only its own user waits. A worker that is busy for longer also misses the usual heartbeats.</summary>
+    private static readonly TimeSpan OwnStallMax = TimeSpan.FromMinutes(2);
+
+    /// <summary>So much is in no budget, so small messages flow while large ones wait.</summary>
+    private readonly int _allowanceBytes = Knob.Of(128 << 10, name: "OutflowAllowanceBytes");
+    private readonly int _chargedBytesMax = Knob.Of(1 << 30, name: "OutflowBytesMax");
+
+    private readonly Lock _lock = new();
+    private readonly Queue<(Attachment Attachment, int Bytes)> _refused = new();
+    private readonly List<(Attachment Attachment, int Bytes, long EndMs)> _reservations = [];
+
+    /// <summary>Of reports, reservations and unsent frames.</summary>
+    private long _heldBytes;
+    private long _unsentBytes;
+
+    /// <summary>In the budget. After each turn that is all that it holds beyond the allowance.</summary>
+    private long _chargedBytes;
+    private bool _isAcquiring;
+    private bool _isClosed;
+
+    /// <summary>The most bytes that a consumer should get credit for.</summary>
+    public long CreditBytes => Math.Max(_allowanceBytes / 2, _refused.Count > 0 || budget.IsExhausted ? 0 : budget.FreeBytes / CreditParts);
+
+    /// <summary>Other clients wait for memory that this one holds, and it has long stopped reading.</summary>
+    public bool IsInTheWay =>
+        _unsentBytes > _allowanceBytes
+        && budget.IsExhausted
+        && session.Connection.SlowSendTime > (budget.ShareOf(user: null).AwaitedBytes > 0 ? StallMax : OwnStallMax);
+
+    /// <summary>After true the caller holds the bytes, until it returns them with <see cref="Count"/>. From any thread.</summary>
+    public bool TryAdmit(Attachment attachment, int bytes)
+    {
+        lock (_lock)
+        {
+            var reservedBytes = _reservations.Count > 0 ? TakeReservation(attachment) : 0;
+            if (_isClosed || (reservedBytes < bytes && !TryCover(bytes)))
+                return false;
+            _heldBytes += bytes;
+            return true;
+        }
+    }
+
+    /// <summary>Whether a message that is in memory already may go to the output now.</summary>
+    public bool TryAddToOutput(int bytes)
+    {
+        lock (_lock)
+        {
+            if (!TryCover(bytes) && (_chargedBytes > 0 || _unsentBytes > _allowanceBytes || budget.FreeBytes == 0))
+                return false;
+            (_heldBytes, _unsentBytes) = (_heldBytes + bytes, _unsentBytes + bytes);
+            return true;
+        }
+    }
+
+    /// <summary>Counts more or fewer bytes that are in memory. The budget follows at the end of the turn.</summary>
+    public void Count(long change)
+    {
+        lock (_lock)
+            _heldBytes += change;
+    }
+
+    /// <summary>Calls <see cref="Attachment.Resume"/> when there is room for the report that it has dropped.</summary>
+    public void WaitForRoom(Attachment attachment, int bytes) => _refused.Enqueue((attachment, bytes));
+
+    /// <summary>Call it at the end of each turn.</summary>
+    /// <param name="unsentBytes">The frames that the socket has not taken yet.</param>
+    public void Flush(long unsentBytes)
+    {
+        lock (_lock)
+        {
+            if (_isClosed)
+                return;
+            (_heldBytes, _unsentBytes) = (_heldBytes + unsentBytes - _unsentBytes, unsentBytes);
+            EndReservations();
+            SetCharge(Math.Max(0, _heldBytes - _allowanceBytes));
+            ResumeRefused();
+        }
+
+        if (unsentBytes > _allowanceBytes)
+            session.Alarm.WakeBy(session.Node.MonotonicMs + CheckIntervalMs);
+    }
+
+    public void Close()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
+            SetCharge(0);
+        }
+    }
+
+    private bool TryCover(int bytes)
+    {
+        var missingBytes = _heldBytes + bytes - _allowanceBytes - _chargedBytes;
+        if (missingBytes <= 0)
+            return true;
+        if (_chargedBytes > budget.FreeBytes || _chargedBytes + missingBytes > _chargedBytesMax || !budget.TryAcquire(missingBytes))
+            return false;
+        _chargedBytes += missingBytes;
+        return true;
+    }
+
+    private void SetCharge(long bytes)
+    {
+        if (bytes > _chargedBytes)
+            budget.Charge(bytes - _chargedBytes);
+        else if (bytes < _chargedBytes)
+            budget.Release(_chargedBytes - bytes);
+        _chargedBytes = bytes;
+    }
+
+    private int TakeReservation(Attachment attachment)
+    {
+        var index = _reservations.FindIndex(reservation => reservation.Attachment == attachment);
+        if (index < 0)
+            return 0;
+        var bytes = _reservations[index].Bytes;
+        _reservations.RemoveAt(index);
+        _heldBytes -= bytes;
+        return bytes;
+    }
+
+    private void EndReservations()
+    {
+        for (var i = _reservations.Count - 1; i >= 0; i--)
+        {
+            var (attachment, _, endMs) = _reservations[i];
+            if (attachment.HasEnded || endMs <= session.Node.MonotonicMs)
+                _ = TakeReservation(attachment);
+            else
+                session.Alarm.WakeBy(endMs);
+        }
+    }
+
+    private void ResumeRefused()
+    {
+        while (!_isAcquiring && _refused.TryPeek(out var next))
+        {
+            if (next.Attachment.HasEnded)
+            {
+                _refused.Dequeue();
+            }
+            else if (TryCover(next.Bytes))
+            {
+                ReserveNext();
+            }
+            else
+            {
+                // Until its own client has read, a connection takes no place in the line of the others.
+                if (_unsentBytes == 0 && _reservations.Count == 0)
+                    _ = AcquireAsync(next.Bytes);
+                return;
+            }
+        }
+    }
+
+    private async Task AcquireAsync(int bytes)
+    {
+        _isAcquiring = true;
+        try
+        {
+            await budget.AcquireAsync(bytes, cancellation: session.Connection.Closing);
+        }
+        catch (OperationCanceledException)
+        {
+            return;
+        }
+
+        lock (_lock)
+        {
+            (_isAcquiring, _chargedBytes) = (false, _chargedBytes + bytes);
+            if (_isClosed)
+                SetCharge(0);
+            else
+                ReserveNext();
+        }
+    }
+
+    private void ReserveNext()
+    {
+        var (attachment, bytes) = _refused.Dequeue();
+        var endMs = session.Node.MonotonicMs + (ReservationMsMin << Math.Clamp(attachment.RefusalCount - 1, 0, ReservationDoublingsMax));
+        _reservations.Add((attachment, bytes, endMs));
+        _heldBytes += bytes;
+        attachment.Resume();
+    }
+}

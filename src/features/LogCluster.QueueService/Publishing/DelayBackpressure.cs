@@ -1,0 +1,53 @@
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Publishing;
+
+/// <summary>
+/// Keeps a writer from outrunning a delayed exchange. An exchange fires nothing beyond the last record that it has read, so its backlog
+/// would make every message late. After each allowance of messages the writer waits until the backlog is small, and the late confirms slow
+/// the publishers down. One call at a time.
+/// </summary>
+internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
+{
+    private const int PauseMs = 5;
+
+    /// <summary>A stuck exchange only slows its publishers down, since their messages are safe in its log.</summary>
+    private const int WaitMsMax = 2_000;
+
+    /// <summary>The headroom on the disk counts only the messages that the exchange has read.</summary>
+    private const int AllowanceBytes = 16 << 20;
+
+    private static int DelayAllowance => Knob.Of(4_096, min: 64);
+
+    private int _writtenCount;
+    private long _writtenBytes;
+
+    /// <summary>Runs on the leader of the exchange topic. Null if this node has not loaded that exchange.</summary>
+    public static async Task<DelayBacklog?> ServeAsync(DelayBacklog question, AmqpContext node) =>
+        node.Partitions.Find(question.TopicId, 0) is { } partition
+        && node.Exchanges.Find(partition) is { } exchange
+        && await exchange.CountUnreadAsync() is { } unread
+            ? new() { Unread = unread }
+            : null;
+
+    /// <summary>Completes when so many more messages may be written to the exchange topic.</summary>
+    public async ValueTask WaitAsync(TopicImage topic, int count, int bytes)
+    {
+        _writtenCount += count;
+        _writtenBytes += bytes;
+        if (_writtenCount < DelayAllowance && _writtenBytes < AllowanceBytes)
+            return;
+        var unreadMax = Math.Min(_writtenCount, DelayAllowance);
+        (_writtenCount, _writtenBytes) = (0, 0);
+        for (var endMs = node.MonotonicMs + WaitMsMax; node.MonotonicMs < endMs && !node.IsStopped; await node.PauseAsync(PauseMs))
+        {
+            var backlog = await links.CallAsync<DelayBacklog>(node.LeaderOf(topic, 0), new DelayBacklog { TopicId = topic.Id });
+            if (backlog?.Unread <= unreadMax)
+                return;
+        }
+    }
+}

@@ -1,0 +1,55 @@
+using System.Runtime.CompilerServices;
+using LogCluster.Rules.Patterns;
+
+namespace LogCluster.SchemaFormats.Common;
+
+/// <summary>
+/// Limits the work and the depth of one task, so a hostile schema or record costs only its request. A step is about the work for one byte.
+/// Beyond a limit it throws <see cref="TooCostlyException"/>. Not thread-safe.
+/// </summary>
+public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
+{
+    /// <summary>About a second.</summary>
+    public const long RequestSteps = 50_000_000;
+
+    /// <summary>The cost of visiting one part of a schema or of a value.</summary>
+    internal const int PartSteps = 20;
+
+    private const int DepthMax = 300;
+    private int _depth;
+
+    public long StepsSpent { get; private set; }
+
+    internal long StepsLeft => steps - StepsSpent;
+
+    /// <summary>The patterns that this task has compiled; null for one that the matcher cannot read.</summary>
+    internal Dictionary<string, PatternMatcher?> Patterns => field ??= new(StringComparer.Ordinal);
+
+    public void Spend(long count)
+    {
+        StepsSpent += count;
+        if (StepsLeft < 0)
+            throw new TooCostlyException("It takes too much work.");
+    }
+
+    /// <summary>Goes one level deeper, until the result is disposed.</summary>
+    public Level Descend()
+    {
+        Spend(PartSteps);
+        if (_depth >= DepthMax || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
+            throw new TooCostlyException("It is nested too deeply, or refers to itself without end.");
+        _depth++;
+        return new(this);
+    }
+
+    public readonly struct Level(WorkBudget effort) : IDisposable
+    {
+        public void Dispose() => effort._depth--;
+    }
+}
+
+/// <summary>A schema is invalid, or a value does not fit it. The message is a sentence for the user.</summary>
+public class SchemaException(string message, Exception? reason = null) : Exception(message, reason);
+
+/// <summary>A task has used up its <see cref="WorkBudget"/>.</summary>
+public sealed class TooCostlyException(string message) : SchemaException(message);

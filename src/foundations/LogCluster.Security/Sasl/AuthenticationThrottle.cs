@@ -1,0 +1,82 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace LogCluster.Security.Sasl;
+
+/// <summary>
+/// Slows down the addresses that send wrong passwords, on all listeners of a node. It never slows an account, or a stranger could lock its
+/// user out. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Each address has a leaky bucket: a wrong password adds to its debt, and time pays that off. The outcome of a login waits for the debt
+/// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be an answer.
+/// Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
+/// </remarks>
+public sealed class AuthenticationThrottle(TimeProvider time)
+{
+    /// <summary>The reason, for the log, of a login that gets no outcome.</summary>
+    public const string Refusal = "Its address has sent too many wrong passwords.";
+
+    private const int NamesMax = 16;
+    private const int AddressesMax = 10_000;
+
+    private static readonly TimeSpan Cost = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Burst = 10 * Cost;
+
+    /// <summary>Half of the time that a login has by default.</summary>
+    private static readonly TimeSpan DelayMax = TimeSpan.FromSeconds(5);
+
+    private readonly long _startedAt = time.GetTimestamp();
+    private readonly Dictionary<string, Debt> _debts = new(StringComparer.Ordinal);
+
+    /// <summary>Counts a login, and waits until its client may learn the outcome. False if it must never learn it.</summary>
+    /// <param name="user">The name that the client gave, whether it exists or not.</param>
+    public async Task<bool> TryWaitAsync(string host, string user, bool isWrong)
+    {
+        var delay = Charge(NetworkOf(host), StringComparer.Ordinal.GetHashCode(user), isWrong);
+        if (delay > DelayMax)
+            return false;
+        if (delay > TimeSpan.Zero)
+            await Task.Delay(delay, time);
+        return true;
+    }
+
+    private TimeSpan Charge(string network, int name, bool isWrong)
+    {
+        lock (_debts)
+        {
+            var now = time.GetElapsedTime(_startedAt);
+            if (!_debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
+            {
+                if (!isWrong)
+                    return TimeSpan.Zero;
+                // A guesser with so many addresses gains little by this, and a bucket for all the rest would slow everybody.
+                if (_debts.Count == AddressesMax)
+                    _debts.Clear();
+                _debts[network] = debt = new Debt { PaidAt = now };
+            }
+
+            var isSuspect = debt.Names.Count == NamesMax || debt.Names.Contains(name);
+            var delay = isSuspect ? debt.PaidAt + Cost - Burst - now : TimeSpan.Zero;
+            if (isWrong && !isSuspect)
+                debt.Names.Add(name);
+            if (isWrong && delay <= DelayMax)
+                debt.PaidAt += Cost;
+            return delay;
+        }
+    }
+
+    /// <summary>With IPv6, a machine chooses the last 64 bits of its address freely.</summary>
+    private static string NetworkOf(string host) =>
+        IPAddress.TryParse(host, out var address) && address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
+            ? Convert.ToHexString(address.GetAddressBytes(), 0, 8)
+            : host;
+
+    private sealed class Debt
+    {
+        public TimeSpan PaidAt { get; set; }
+
+        /// <summary>Hashes, because a name may be long, or a password in the wrong field.</summary>
+        public HashSet<int> Names { get; } = [];
+    }
+}

@@ -1,0 +1,20 @@
+namespace LogCluster.StateMachines;
+
+/// <summary>
+/// The rules behind the promises of a host, each a pure function. Production uses this class alone. The simulator replaces single rules
+/// with wrong ones, to prove that its checks notice.
+/// </summary>
+public class HostFailpoints
+{
+    public static readonly HostFailpoints Right = new();
+
+    /// <summary>The high watermark that a reply waits for: everything that the command read or wrote must be committed.</summary>
+    public virtual long ReplyAfter(long dependsOnOffset) => dependsOnOffset;
+
+    /// <summary>A leader applies the whole log before it decides anything.</summary>
+    public virtual bool MustApply(long nextOffset, long logEndOffset) => nextOffset < logEndOffset;
+
+    /// <summary>At the end of a leadership the host drops derived state and uncommitted records, and reads the log again.</summary>
+    public virtual bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) =>
+        hasDerivedState || nextOffset > committedOffset;
+}

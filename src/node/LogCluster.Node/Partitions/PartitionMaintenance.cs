@@ -1,0 +1,91 @@
+using System.Runtime.InteropServices;
+using LogCluster.Replication.InSync;
+using LogCluster.Storage;
+
+namespace LogCluster.Node.Partitions;
+
+/// <summary>
+/// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
+/// maintenance loop.
+/// </summary>
+internal sealed class PartitionMaintenance(Partition partition, RetentionRounds retentionRounds, long monotonicMs)
+{
+    /// <summary>The shortest time between two flushes by age.</summary>
+    private const long FlushIntervalMs = 1_000;
+
+    /// <summary>The time between attempts to delete files that somebody still reads.</summary>
+    private const long UnlinkIntervalMs = 5_000;
+
+    private const long ProducersIntervalMs = 600_000;
+
+    /// <summary>No producer could retry while the node was down. So after a start each gets this time, or its expiration if less.</summary>
+    private const long ProducersGraceMs = 3_600_000;
+
+    private long _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs);
+    private long _producersFromMs = monotonicMs + Math.Min(ProducersGraceMs, partition.Log.Config.ProducerIdExpirationMs);
+
+    public Partition Partition => partition;
+
+    /// <summary>The partition's key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
+    public (long DueMs, long Order) Place { get; set; } = (MaintenanceDeadlines.Never, -1);
+
+    /// <summary>Lets the next run look for idle producers: a step may have made them expire.</summary>
+    public void OnWallClockStepped() => _producersFromMs = 0;
+
+    /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
+    /// <param name="dueMs">
+    /// The next deadline, on the monotonic clock; <see cref="MaintenanceDeadlines.Never"/> when there is nothing to do.
+    /// </param>
+    public bool Run(long monotonicMs, long wallClockMs, out long dueMs)
+    {
+        var log = partition.Log;
+        var due = log.NextMaintenance(monotonicMs);
+        var deleted = 0;
+        if (due.RetentionMs <= wallClockMs && _retentionFromMs <= monotonicMs)
+        {
+            _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs + 1);
+            deleted = partition.DeleteOldSegments(wallClockMs);
+        }
+
+        if (due.FlushMs <= monotonicMs)
+            log.FlushIfDue(monotonicMs);
+        if (due.UnlinkMs <= monotonicMs)
+            log.Retention.PurgeDeleted(monotonicMs);
+        if (due.HasProducers && _producersFromMs <= monotonicMs)
+        {
+            _producersFromMs = monotonicMs + ProducersIntervalMs;
+            log.RemoveExpiredProducers(wallClockMs);
+        }
+
+        dueMs = Next(log.NextMaintenance(monotonicMs), monotonicMs, wallClockMs);
+        return deleted > 0;
+    }
+
+    /// <summary>Work that is due but could not be done waits for its interval, so the loop never spins.</summary>
+    private long Next(MaintenanceDeadlines next, long monotonicMs, long wallClockMs)
+    {
+        var retentionMs =
+            next.RetentionMs == MaintenanceDeadlines.Never
+                ? MaintenanceDeadlines.Never
+                : MaintenanceDeadlines.After(monotonicMs, next.RetentionMs - wallClockMs);
+        var dueMs = NotBefore(next.FlushMs, monotonicMs + FlushIntervalMs);
+        dueMs = Math.Min(dueMs, NotBefore(retentionMs, _retentionFromMs));
+        dueMs = Math.Min(dueMs, NotBefore(next.UnlinkMs, monotonicMs + UnlinkIntervalMs));
+        return next.HasProducers ? Math.Min(dueMs, Math.Max(_producersFromMs, monotonicMs + FlushIntervalMs)) : dueMs;
+    }
+
+    private static long NotBefore(long dueMs, long earliestMs) => dueMs == MaintenanceDeadlines.Never ? dueMs : Math.Max(dueMs, earliestMs);
+}
+
+/// <summary>
+/// The times at which retention checks the logs, as in Kafka: after <c>log.initial.task.delay.ms</c>, then every
+/// <c>log.retention.check.interval.ms</c>. Records that are too old when they arrive stay until the next round, so consumers have time to
+/// read them.
+/// </summary>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)
+{
+    /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both on the monotonic clock.</summary>
+    public long AtOrAfter(long timeMs) =>
+        timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
+}

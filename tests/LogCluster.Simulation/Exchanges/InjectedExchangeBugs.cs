@@ -1,0 +1,73 @@
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Simulation.Exchanges;
+
+/// <summary>All mistakes that can be planted into exchanges, by name. A test asserts that the simulator catches each.</summary>
+public static class InjectedExchangeBugs
+{
+    private static readonly SortedDictionary<string, ExchangeFailpoints> All = new(StringComparer.Ordinal)
+    {
+        ["delivers-early"] = new DeliversEarly(),
+        ["overtakes-cancellations"] = new OvertakesCancellations(),
+        ["delivers-aborted-records"] = new DeliversAbortedRecords(),
+        ["forgets-ids-early"] = new ForgetsIdsEarly(),
+        ["sends-before-the-commit"] = new SendsBeforeTheCommit(),
+        ["forgets-shipments"] = new() { Shipping = new InjectedShippingBugs.ForgetsSequences() },
+        ["takes-errors-for-deliveries"] = new() { Shipping = new InjectedShippingBugs.TakesErrorsForDeliveries() },
+        ["never-splits-a-shipment"] = new() { Shipping = new InjectedShippingBugs.NeverSplits() },
+        ["retention-takes-pending-messages"] = new RetentionTakesPendingMessages(),
+        ["drops-tombstones"] = new DropsTombstones(),
+        ["merges-revive-messages"] = new MergesReviveMessages(),
+        ["trims-not-stored"] = new TrimsNotStored(),
+    };
+
+    public static IEnumerable<string> Names => All.Keys;
+
+    internal static ExchangeFailpoints Find(string? name) => name is null ? ExchangeFailpoints.Right : All[name];
+
+    private sealed class DeliversEarly : ExchangeFailpoints
+    {
+        public override long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs) + 100;
+    }
+
+    private sealed class OvertakesCancellations : ExchangeFailpoints
+    {
+        public override long HorizonMs(long wallClockMs, long readUpToMs) => wallClockMs;
+    }
+
+    private sealed class DeliversAbortedRecords : ExchangeFailpoints
+    {
+        public override bool SkipsAborted => false;
+    }
+
+    private sealed class ForgetsIdsEarly : ExchangeFailpoints
+    {
+        public override bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs / 1_000;
+    }
+
+    private sealed class SendsBeforeTheCommit : ExchangeFailpoints
+    {
+        public override bool WaitsForCommit => false;
+    }
+
+    private sealed class RetentionTakesPendingMessages : ExchangeFailpoints
+    {
+        public override long DeletableBelow(long retainedFrom, long neededFrom) => retainedFrom;
+    }
+
+    private sealed class DropsTombstones : ExchangeFailpoints
+    {
+        public override bool MayDropTombstones(bool hasOlderRuns) => true;
+    }
+
+    private sealed class MergesReviveMessages : ExchangeFailpoints
+    {
+        public override bool TrimsMerges => false;
+    }
+
+    private sealed class TrimsNotStored : ExchangeFailpoints
+    {
+        public override bool LogsTrims => false;
+    }
+}
