@@ -40,7 +40,7 @@ internal sealed class Definitions(List<IMessage> all)
 
     /// <summary>This node's copy of the topology, which is up to date. Throws <see cref="IOException"/>.</summary>
     public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
-        (await node.RequireQueueService().OpenGatewayAsync())?.Topology is { HasLease: true } topology
+        (await node.RequireQueueService().OpenFrontendAsync())?.Topology is { HasLease: true } topology
             ? topology
             : throw new IOException($"the leader of {InternalTopic.AmqpTopology.Name} does not answer");
 
