@@ -30,6 +30,19 @@ public sealed class DebianPackageTests : IDisposable
         Assert.Contains("StateDirectoryMode=0700", await File.ReadAllLinesAsync($"{Packaging}/logcluster.service"));
     }
 
+    [Fact]
+    public async Task The_installation_of_tools_waits_for_the_apt_lock_but_not_for_other_errors()
+    {
+        var script = $"""
+            {Packaging}/apt-retry sh -c 'test -e tried && exit; touch tried; echo "E: Could not get lock /x" >&2; exit 100'; echo $?
+            {Packaging}/apt-retry false 2>/dev/null || echo failed
+            """;
+        Assert.Equal(
+            ["Waiting up to 15 minutes for apt's lock. Could not get lock /x", "0", "failed"],
+            (await new Logctl().In(_root.Path).RunInShellAsync(script)).Succeeded().Lines
+        );
+    }
+
     /// <summary>Only deb-systemd-invoke obeys policy-rc.d, and a unit that fails must not leave the package half configured.</summary>
     [Fact]
     public void The_scripts_start_and_stop_the_service_as_the_policy_of_Debian_says() =>
