@@ -2,7 +2,8 @@ namespace LogCluster.Storage.Journals;
 
 /// <summary>
 /// Flushes the logs whose newest batches are too large for the journal, so that those reach the disk only once. It runs beside the
-/// journal's own flushes, and small batches of other logs do not wait for it. Thread-safe.
+/// journal's own flushes, and small batches of other logs do not wait for it. It also serves logs that flush only selected batches.
+/// Thread-safe.
 /// </summary>
 public sealed class JournalBypass
 {

@@ -1,3 +1,4 @@
+using LogCluster.Records;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -62,6 +63,11 @@ public sealed record LogConfig
     /// <summary>flush.policy=group: batches are acknowledged when the journal of the log directory has made them durable.</summary>
     public bool FlushesInGroups { get; init; }
 
+    /// <summary>
+    /// Selects the batches that must be durable before they are acknowledged, in a log that does not flush all of them. Null for none.
+    /// </summary>
+    public IFlushFilter? FlushFilter { get; init; }
+
     /// <summary>file.delete.delay.ms: how long the files of deleted segments stay under another name.</summary>
     public long FileDeleteDelayMs { get; init; } = 60_000;
 
@@ -81,3 +87,10 @@ public sealed record LogConfig
 /// <param name="CopyLagBytes">remote.copy.lag.bytes: it is also copied when so many bytes follow it.</param>
 /// <param name="IsCopyDisabled">remote.log.copy.disable: the bucket is only read, and local retention does not apply (KIP-950).</param>
 public sealed record TierConfig(long LocalRetentionMs, long LocalRetentionBytes, long CopyLagMs, long CopyLagBytes, bool IsCopyDisabled);
+
+/// <summary>Selects the batches that a replica flushes before it acknowledges them. Thread-safe.</summary>
+public interface IFlushFilter
+{
+    /// <summary>Returns whether the log must be flushed through this batch. Runs under the log's lock, and must not throw.</summary>
+    bool RequiresFlush(in RecordBatchView batch);
+}

@@ -96,10 +96,13 @@ public sealed class PartitionLog : IDisposable
             lock (_local.Sync)
             {
                 var joins = value.FlushesInGroups && !_local.Config.FlushesInGroups;
+                var startsFiltering = value.FlushFilter is not null && _local.Config.FlushFilter is null;
                 _local.Config = value;
                 _local.Active.Configure(value.Indexes);
                 if (joins)
                     Journal.Join();
+                if (startsFiltering)
+                    Journal.RequireFlush(RecoveryPoint);
                 _local.Files.Epochs.IsDurable = value.IsTiered;
                 if (!value.IsTiered)
                     Retention.ForgetRemotePart();

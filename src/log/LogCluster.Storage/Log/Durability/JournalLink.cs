@@ -1,3 +1,4 @@
+using LogCluster.Records;
 using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage;
@@ -31,8 +32,8 @@ public sealed class JournalLink : IJournaledLog
     bool IJournaledLog.IsClosed => _log.IsClosed;
 
     /// <summary>
-    /// Everything below this offset may be acknowledged, and counts for the high watermark. With flush.policy=group it is durable.
-    /// Otherwise it is the log end offset.
+    /// Everything below this offset may be acknowledged, and counts for the high watermark. It is the log end offset, unless
+    /// flush.policy=group or the <see cref="LogConfig.FlushFilter"/> is waiting for a flush.
     /// </summary>
     public long AcknowledgeableOffset
     {
@@ -90,6 +91,8 @@ public sealed class JournalLink : IJournaledLog
             _tail = hasEntries ? new JournaledTail(journal, this, _log.Files.Unflushed) : null;
             if (_log.Config.FlushesInGroups)
                 Join();
+            else if (_log.Config.FlushFilter is not null)
+                RequireFlush(Owner.RecoveryPoint);
         }
     }
 
@@ -101,13 +104,7 @@ public sealed class JournalLink : IJournaledLog
     }
 
     /// <summary>The batches of the log go to the journal from now on. Under the lock of the log.</summary>
-    internal void Join()
-    {
-        if (_journal is null)
-            return;
-        _tail ??= new JournaledTail(_journal, this, _log.Files.Unflushed);
-        _tail.Join(_log.View.LogEndOffset);
-    }
+    internal void Join() => Track()?.Join(_log.View.LogEndOffset);
 
     /// <summary>Copies batches that the log has just appended at this offset. Under the lock of the log.</summary>
     internal void Append(long from, ReadOnlyMemory<byte> batches)
@@ -115,5 +112,27 @@ public sealed class JournalLink : IJournaledLog
         Invariant.Check(_log.Sync.IsHeldByCurrentThread);
         if (_log.Config.FlushesInGroups)
             _tail?.Append(from, _log.View.LogEndOffset, batches.Span);
+        else if (_log.Config.FlushFilter is { } filter && SelectsAny(filter, batches.Span))
+            RequireFlush(from);
+    }
+
+    /// <summary>Schedules a flush, and withholds acknowledgements from this offset on until it completes. Under the log's lock.</summary>
+    internal void RequireFlush(long from)
+    {
+        if (Track() is { } tail && from < _log.View.LogEndOffset)
+            tail.Bypass(from, _log.View.LogEndOffset);
+    }
+
+    private JournaledTail? Track() => _journal is null ? null : _tail ??= new JournaledTail(_journal, this, _log.Files.Unflushed);
+
+    private static bool SelectsAny(IFlushFilter filter, ReadOnlySpan<byte> batches)
+    {
+        foreach (var batch in new RecordBatchEnumerator(batches))
+        {
+            if (filter.RequiresFlush(batch))
+                return true;
+        }
+
+        return false;
     }
 }

@@ -10,6 +10,7 @@ namespace LogCluster.Storage;
 /// batches behind them are held back until then. Otherwise a crash could leave entries that follow a gap, and a start would take that for
 /// damage. So a log bypasses the journal for as long as it is busy enough to fill each flush.
 /// </para>
+/// A log with a <see cref="LogConfig.FlushFilter"/> uses only the bypass, so it may have unflushed batches without entries.
 /// </summary>
 internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, UnflushedParts unflushed)
 {
@@ -56,13 +57,22 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         }
         else if (isLarge && journal.Bypass.HasRoom)
         {
-            (_bypassed, _gatheredBytes) = ((from, end), 0);
-            journal.Bypass.Add(log);
+            Bypass(from, end);
         }
         else
         {
             AddEntry(from, end, batches);
         }
+    }
+
+    /// <summary>Makes these offsets durable with a flush of the log itself, without journal entries.</summary>
+    public void Bypass(long from, long end)
+    {
+        // A scheduled flush that ends below these offsets schedules the next one.
+        if (_bypassed is null)
+            journal.Bypass.Add(log);
+        _bypassed = (Math.Min(from, _bypassed?.From ?? from), end);
+        BypassUpTo(end);
     }
 
     private void BypassUpTo(long end)
