@@ -394,7 +394,8 @@ public sealed class BrokerNode(
             settings.BrokerEndpoints,
             config.BrokerRack is { Length: > 0 } rack ? rack : null,
             storage.Directories.PreviousBrokerEpoch ?? CleanShutdownMarker.NoBrokerEpoch,
-            config.BrokerHeartbeatInterval
+            config.BrokerHeartbeatInterval,
+            RunsSchemaRegistry: config.SchemaRegistryListener is { Length: > 0 }
         );
 
     private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) =>

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
+using LogCluster.Rules;
 
 namespace LogCluster.Wording;
 
@@ -85,6 +86,11 @@ public static class FindingText
                 $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
             Finding.NoInternalTopics => "no internal topics yet",
             Finding.InternalTopicsInShape => "the internal topics are compacted and replicated",
+            Finding.SchemasPartitioned f =>
+                $"{RegistryCall.Topic} has {f.PartitionCount} partitions, but the schema registry requires one. "
+                    + $"If the topic contains no schemas, run: logctl topics delete {RegistryCall.Topic} --execute",
+            Finding.NotCompacted { Topic: RegistryCall.Topic } f => $"{f.Topic} has cleanup.policy={f.Policy}, so the schema registry "
+                + $"rejects requests. Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
             Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "
                 + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "the state of transactions")
                 + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Rules;
@@ -150,7 +151,10 @@ public sealed class AmqpNameTests
             await channel.DeclareAsync("jobs");
             Assert.Equal(["job"], await channel.DrainAsync(await channel.DeclareAsync("orders")));
         });
-        Assert.Equal(["jobs-queue", topic], cluster.Image.Topics.Values.Where(one => !one.IsInternal).Select(one => one.Name));
+        Assert.Equal(
+            ["jobs-queue", topic],
+            cluster.Image.Topics.Values.Where(one => !InternalTopic.IsInternalName(one.Name)).Select(one => one.Name)
+        );
 
         void Restart(string version)
         {

@@ -78,12 +78,15 @@ public sealed class TakeOverTests
         });
 
     [Fact]
-    public void A_topic_with_retention_is_refused() =>
-        Run(async node =>
-        {
-            await node.CreateTopicAsync("_schemas", 1, ("cleanup.policy", "compact,delete"));
-            await node.ExpectAsync("cleanup.policy=compact", "POST /subjects/a/versions", Body("'int'"));
-        });
+    public void A_topic_with_retention_is_refused()
+    {
+        using var cluster = TestCluster.Combined(1);
+        cluster.Run(1, node => node.CreateTopicAsync("_schemas", 1, ("cleanup.policy", "compact,delete")));
+        cluster.Stop(1);
+        cluster.Overrides = _ => [On];
+        cluster.Start(1);
+        cluster.Run(1, node => node.ExpectAsync("cleanup.policy=compact", "POST /subjects/a/versions", Body("'int'")));
+    }
 
     [Fact]
     public void Nothing_changes_while_the_other_registry_runs() =>

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Golden;
 using LogCluster.Golden.DataDirectories;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Records;
 using LogCluster.Storage;
@@ -21,7 +22,7 @@ public sealed class KafkaMetadataLogTests
         {
             var topic = image.FindTopic(reported.GetProperty("topic").GetString()!)!;
             Assert.Equal(reported.GetProperty("topicId").GetString(), topic.Id.ToString());
-            Assert.Equal(reported.GetProperty("internal").GetBoolean(), topic.IsInternal);
+            Assert.Equal(reported.GetProperty("internal").GetBoolean(), InternalTopic.IsInternalName(topic.Name));
             var partition = topic.Partitions[reported.GetProperty("partition").GetInt32()];
             Assert.Equal(
                 reported.GetProperty("replicas").EnumerateArray().Select(id => id.GetInt32()),

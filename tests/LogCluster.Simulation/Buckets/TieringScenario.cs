@@ -47,7 +47,7 @@ public static class TieringScenario
             ? TransactionScenario.Run(seed, PlanTransactions, mistake, ReferenceEquals(mistake, ClusterMistake.None), keepTrace)
             : ClusterScenario.Run(seed, random => Tiered(plan(random), random), mistake, keepTrace);
 
-    private static bool IsListOfSegments(string path) => path.Contains(TieredTopics.MetadataTopic, StringComparison.Ordinal);
+    private static bool IsListOfSegments(string path) => path.Contains(InternalTopic.RemoteLogMetadata.Name, StringComparison.Ordinal);
 
     private static TransactionPlan PlanTransactions(Random random)
     {

@@ -59,7 +59,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             if (Selection.Scope == RestoreScope.Queue && image.FindTopic(topic.Id) is not null)
                 continue;
             var name = Selection.Scope == RestoreScope.Topic && Request.NewName.Length > 0 ? Request.NewName : topic.Name;
-            if (TopicNames.FaultOf(name) is not null || TopicImage.IsNameOfInternal(name) || name == TieredTopics.MetadataTopic)
+            if (TopicNames.FaultOf(name) is not null || InternalTopic.Find(name, image) is { IsBackedUp: false })
                 throw new InvalidDataException($"a topic cannot have the name {Excerpt.Of(name)}");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             PlanTopic(topic, name, AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name)), queueId: null);

@@ -3,8 +3,10 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Rules;
@@ -217,7 +219,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             && services.Producer.Owners.HasAuthorizer
             && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
         var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
-        if (!name.StartsWith(prefix, StringComparison.Ordinal) || TopicImage.IsNameOfInternal(name))
+        if (!name.StartsWith(prefix, StringComparison.Ordinal) || InternalTopic.Find(name, services.Image) is not null)
             return $"{WaitReasons.WrongPrefix} {prefix} ({PrefixKey})";
         return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
@@ -235,17 +237,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         var name = Topic;
         if (name.Length == 0 || services.Image.FindTopic(name) is not null || FaultOfName(name) is not null)
             return;
-        if (services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable && services.Topics is { } topics)
-            await topics.TryCreateAsync(
-                new()
-                {
-                    Name = name,
-                    NumPartitions = -1,
-                    ReplicationFactor = -1,
-                    Configs = [new() { Name = EnableKey, Value = "true" }],
-                },
-                Owner
-            );
+        if (!services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable || services.Topics is not { } topics)
+            return;
+        var topic = TopicCreator.WithDefaults(name);
+        topic.Configs.Add(new() { Name = EnableKey, Value = "true" });
+        // A dead letter replaces its source record, so it must be as durable.
+        var source = services.Image.ConfigsOf(ConfigResource.Topic(queue.Source.TopicPartition.Topic));
+        foreach (var (key, value) in source.Where(setting => setting.Key is "flush.policy" or "flush.messages"))
+            topic.Configs.Add(new() { Name = key, Value = value });
+        await topics.TryCreateAsync(topic, Owner);
     }
 
     /// <summary>One record for each letter. It only points to its origin if that is gone, refused, or not to be copied.</summary>

@@ -19,6 +19,7 @@ namespace LogCluster.KafkaApi.Configs;
 /// </summary>
 public sealed class AlterConfigsHandler(
     ControllerClient controller,
+    MetadataCache metadata,
     NodeConfig config,
     IQueueDeclarations queues,
     NodeId self,
@@ -29,7 +30,7 @@ public sealed class AlterConfigsHandler(
         AlterConfigsResponse,
         AlterConfigsRequest.AlterConfigsResource,
         AlterConfigsResponse.AlterConfigsResourceResponse
-    >(controller, config, queues, self, isController, knowsLoggers: false)
+    >(controller, metadata, config, queues, self, isController, knowsLoggers: false)
 {
     protected override List<AlterConfigsRequest.AlterConfigsResource> ResourcesOf(AlterConfigsRequest request) => request.Resources;
 
@@ -69,6 +70,7 @@ public sealed class AlterConfigsHandler(
 /// <summary>IncrementalAlterConfigs 0-1 (KIP-339): sets, removes, appends to and subtracts from single values of a resource.</summary>
 public sealed class IncrementalAlterConfigsHandler(
     ControllerClient controller,
+    MetadataCache metadata,
     NodeConfig config,
     NodeLogging logging,
     IQueueDeclarations queues,
@@ -80,7 +82,7 @@ public sealed class IncrementalAlterConfigsHandler(
         IncrementalAlterConfigsResponse,
         IncrementalAlterConfigsRequest.AlterConfigsResource,
         IncrementalAlterConfigsResponse.AlterConfigsResourceResponse
-    >(controller, config, queues, self, isController, knowsLoggers: true)
+    >(controller, metadata, config, queues, self, isController, knowsLoggers: true)
 {
     protected override List<IncrementalAlterConfigsRequest.AlterConfigsResource> ResourcesOf(IncrementalAlterConfigsRequest request) =>
         request.Resources;
@@ -167,6 +169,7 @@ public readonly record struct RequestedChange(
 /// <typeparam name="TResult">The result of a resource in the response.</typeparam>
 public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     ControllerClient controller,
+    MetadataCache metadata,
     NodeConfig config,
     IQueueDeclarations queues,
     NodeId self,
@@ -257,8 +260,16 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         };
 
     /// <summary>AlterConfigs removes the keys that it does not name.</summary>
-    private bool MayEndCompaction(in RequestedChange change) =>
-        (this is AlterConfigsHandler || change.Keys.Contains("cleanup.policy")) && !change.Written.Contains(("cleanup.policy", "compact"));
+    /// <summary>Rejects the loss of a required setting before forwarding, because a Kafka controller would accept it.</summary>
+    private Fault? FaultOfSystemTopic(RequestedChange change) =>
+        InternalTopic
+            .Find(change.Resource.Name, metadata.Current)
+            ?.FaultOfSettings(
+                (key, required) =>
+                    metadata.Current.ConfigsOf(change.Resource).GetValueOrDefault(key) == required
+                    && (this is AlterConfigsHandler || change.Keys.Contains(key))
+                    && !change.Written.Contains((key, required))
+            );
 
     private Fault? FaultOf(in RequestedChange change)
     {
@@ -296,7 +307,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
                 self,
                 "Unexpected broker id, expected {0}, but received {1}"
             ),
-            ConfigResource.TopicType when SchemaTopic.FaultOfChange(name, config) is { } kept && MayEndCompaction(change) => kept,
+            ConfigResource.TopicType when FaultOfSystemTopic(change) is { } rejection => rejection,
             ConfigResource.TopicType when TopicConfigs.TurnsTieringOn(change.Written) && queues.OwnsTopic(name) => FaultOfTiering(name),
             ConfigResource.BrokerType or ConfigResource.TopicType or ConfigResource.ClientMetricsType => null,
             _ => UnknownType(type),

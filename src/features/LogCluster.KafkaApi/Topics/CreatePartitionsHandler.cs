@@ -1,14 +1,14 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
-using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Topics;
 
 /// <summary>CreatePartitions 0-3 (KIP-195). A broker on the active controller's node waits until it knows the new partitions.</summary>
-public sealed class CreatePartitionsHandler(ControllerClient controller, NodeConfig config)
+public sealed class CreatePartitionsHandler(ControllerClient controller, MetadataCache metadata)
     : ApiHandler<CreatePartitionsRequest, CreatePartitionsResponse>
 {
     protected override Admission Authorize(CreatePartitionsRequest request, RequestContext context) =>
@@ -25,18 +25,18 @@ public sealed class CreatePartitionsHandler(ControllerClient controller, NodeCon
 
     protected override async ValueTask<CreatePartitionsResponse?> HandleAsync(CreatePartitionsRequest request, RequestContext context)
     {
+        // A Kafka controller does not protect system topics.
         List<CreatePartitionsResponse.CreatePartitionsTopicResult> refused =
         [
-            .. from topic in request.Topics
-            let fault = SchemaTopic.FaultOfChange(topic.Name, config)
-            where fault is not null
-            select Refuse(topic.Name, fault),
+            .. from topic in request.Topics let fault = FaultOf(topic.Name) where fault is not null select Refuse(topic.Name, fault),
         ];
-        request.Topics.RemoveAll(topic => SchemaTopic.FaultOfChange(topic.Name, config) is not null);
+        request.Topics.RemoveAll(topic => FaultOf(topic.Name) is not null);
         var response = await SendAsync(request, context);
         response.Results.AddRange(refused);
         return response;
     }
+
+    private Fault? FaultOf(string topic) => InternalTopic.Find(topic, metadata.Current)?.RepartitionFault;
 
     private static CreatePartitionsResponse.CreatePartitionsTopicResult Refuse(string topic, Fault fault) =>
         new()

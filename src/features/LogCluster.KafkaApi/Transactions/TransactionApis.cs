@@ -153,7 +153,11 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
     private ErrorCode Check(TopicPartition partition, bool ofBroker)
     {
         // Brokers may add __consumer_offsets, but never __transaction_state: a transaction there could never complete.
-        if (ofBroker ? partition.Topic == InternalTopic.Transactions.Name : TopicImage.IsNameOfInternal(partition.Topic))
+        if (
+            ofBroker
+                ? partition.Topic == InternalTopic.Transactions.Name
+                : InternalTopic.Find(partition.Topic, metadata.Current) is not null
+        )
             return ErrorCode.TopicAuthorizationFailed;
         return metadata.Current.FindTopic(partition.Topic)?.Partitions.ContainsKey(partition.Partition) == true
             ? ErrorCode.OperationNotAttempted

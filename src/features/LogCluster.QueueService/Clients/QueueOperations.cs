@@ -247,7 +247,10 @@ internal sealed class QueueOperations(ClientSession session)
     private TopicImage FindExisting(AmqpQueue queue, MetadataImage image)
     {
         var name = queue.Record.Topic;
-        if (!ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts))
+        if (
+            InternalTopic.Find(name, image) is not null
+            || !ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts)
+        )
             throw new AmqpException(ReplyCode.AccessRefused, $"the topic '{name}' is internal, or of another virtual host");
         session.Rights.RequireReading(queue);
         var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);

@@ -114,9 +114,6 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
                 var fault = await groups.DeleteOffsetsAsync(change.GroupId, topicIds: null);
                 var deleted = fault?.Code
                     ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [change.GroupId] })).Results[0].ErrorCode;
-                // If a loss of power brought the group back, it would stay without its queue.
-                if (deleted == ErrorCode.None && router.ShardOf(InternalTopic.Offsets, change.GroupId) is { } shard)
-                    node.Partitions.Find(shard.Topic, shard.Partition)?.Log.Flush();
                 return Outcome(deleted, "the group of the queue stays");
         }
     }

@@ -116,27 +116,8 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
     /// <summary>The controller refuses it until enough brokers are registered, so it never gets too few replicas.</summary>
     private CreateTopicsRequest.CreatableTopic PlanTopic()
     {
-        var replicas = Math.Min(
-            node.Config.OffsetsTopicReplicationFactor,
-            node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue
-        );
-        (string Key, string Value)[] configs =
-        [
-            ("cleanup.policy", "compact"),
-            ("flush.policy", "group"),
-            ("min.insync.replicas", replicas < 3 ? "1" : "2"),
-            ("segment.bytes", $"{64 << 20}"),
-            ("unclean.leader.election.enable", "false"),
-        ];
-        return new()
-        {
-            Name = RegistryCall.Topic,
-            NumPartitions = 1,
-            ReplicationFactor = (short)replicas,
-            Configs =
-            [
-                .. configs.Select(config => new CreateTopicsRequest.CreatableTopicConfig { Name = config.Key, Value = config.Value }),
-            ],
-        };
+        var topic = TopicCreator.WithDefaults(RegistryCall.Topic);
+        InternalTopic.Schemas.Complete(topic, node.Config, node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue);
+        return topic;
     }
 }

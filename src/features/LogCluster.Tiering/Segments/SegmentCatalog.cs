@@ -27,7 +27,7 @@ public sealed class SegmentCatalog(
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Shard> _shards = [];
 
-    private TopicImage? Topic => image().FindTopic(TieredTopics.MetadataTopic);
+    private TopicImage? Topic => image().FindTopic(InternalTopic.RemoteLogMetadata.Name);
 
     /// <summary>The segments of a partition as of the last refresh; null before the first.</summary>
     public PartitionSegments? Find(TopicIdPartition id) =>
@@ -53,14 +53,14 @@ public sealed class SegmentCatalog(
         using var builder = new RecordBatchBuilder();
         builder.Append(wallClockMs, key: default, value);
         var batch = new RoutedBatch(topic, RemoteRecords.ShardOf(id, topic.Partitions.Count), builder.Build(), IsAbandoned: () => false);
-        var error = await writes.WriteAsNodeAsync(batch);
+        var error = await writes.WriteSystemRecordsAsync(batch);
         return error == ErrorCode.None
             ? await RefreshAsync(id)
             : throw new IOException($"{topic.Name}-{batch.Partition} takes no record: {error}");
     }
 
     private async Task<TopicImage> TopicAsync() =>
-        Topic ?? await findOrCreateTopic() ?? throw new IOException($"{TieredTopics.MetadataTopic} cannot be created yet");
+        Topic ?? await findOrCreateTopic() ?? throw new IOException($"{InternalTopic.RemoteLogMetadata.Name} cannot be created yet");
 
     private Shard ShardOf(TopicImage topic, TopicIdPartition id) => ShardAt(topic, RemoteRecords.ShardOf(id, topic.Partitions.Count));
 
@@ -122,7 +122,7 @@ public sealed class SegmentCatalog(
 
         public Uuid TopicId => topicId;
 
-        public TopicPartition Source => new(TieredTopics.MetadataTopic, index);
+        public TopicPartition Source => new(InternalTopic.RemoteLogMetadata.Name, index);
 
         /// <summary>Null until it has been read to its end: half a list would hide segments.</summary>
         public ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>? Published => _published;

@@ -57,7 +57,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         foreach (var gone in touched.Where(id => image.FindTopic(id) is null).Select(_image.FindTopic).OfType<TopicImage>())
-            _deleted.Note(gone, MayHaveSegments(_image, gone.Name), _image.FindTopic(TieredTopics.MetadataTopic));
+            _deleted.Note(gone, MayHaveSegments(_image, gone.Name), _image.FindTopic(InternalTopic.RemoteLogMetadata.Name));
         _image = image;
         if (touched.Count > 0)
             Wake();
@@ -86,7 +86,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             if (_deleted.HasNotes || MonotonicMs - sweptMs >= IntervalMs)
             {
                 sweptMs = MonotonicMs;
-                _deleted.StartSweep(_image.FindTopic(TieredTopics.MetadataTopic), AbandonedBeforeMs, runtime.Failures);
+                _deleted.StartSweep(_image.FindTopic(InternalTopic.RemoteLogMetadata.Name), AbandonedBeforeMs, runtime.Failures);
             }
 
             await _wakes.WaitForAsync(

@@ -35,6 +35,9 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
 
     public bool Flag(string key) => bool.Parse(Required(key));
 
+    /// <summary>Whether acknowledged records survive a power failure of all replicas.</summary>
+    public bool IsDurable => FlushPolicy == "group" || FlushMessages == 1;
+
     public bool HasPolicy(string policy) => CleanupPolicy.Contains(policy, StringComparer.Ordinal);
 
     /// <summary>The size at which a segment rolls, in bytes.</summary>

@@ -55,7 +55,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             foreach (var config in requested.Configs)
                 values[config.Name] = config.Value!;
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
-            TieredTopics.KeepCopyId(image.ConfigsOf(resource), values);
+            KeepCopyId(image.ConfigsOf(resource), values);
             BackupKeys.Keep(image.ConfigsOf(resource), values);
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
@@ -145,6 +145,16 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
         }
     }
 
+    /// <summary>
+    /// Preserves the copy id, although AlterConfigs removes all keys that it does not name. Without the id, a restored cluster would delete
+    /// the remote segments of its source.
+    /// </summary>
+    private static void KeepCopyId(ImmutableSortedDictionary<string, string> old, SortedDictionary<string, string> values)
+    {
+        if (old.TryGetValue(MetadataImageRecords.CopyIdKey, out var id))
+            values.TryAdd(MetadataImageRecords.CopyIdKey, id);
+    }
+
     private Fault? FaultOfTopic(string topic, SortedDictionary<string, string> values)
     {
         if (topic.Length == 0)
@@ -155,11 +165,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return new Fault(ErrorCode.InvalidConfig, badValue);
         if (TopicConfigs.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values) is { } loss)
             return new Fault(ErrorCode.InvalidConfig, loss);
-        if (TieredTopics.FaultOfChange(topic, image.ConfigsOf(ConfigResource.Topic(topic)), values) is { } misuse)
-            return misuse;
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
-            : InternalTopic.Find(topic)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
+            : InternalTopic.Find(topic, image)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
                 ?? _exchanges.Add(topic, values);
     }
 

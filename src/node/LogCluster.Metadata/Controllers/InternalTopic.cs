@@ -1,82 +1,190 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The shape of a topic in which coordinators keep their state. The topic has it whichever way it is created, and keeps it: another cleanup
-/// policy would delete live state, and another number of partitions would move keys to coordinators that do not have them. Immutable.
+/// A topic in which the cluster stores its own state. The static properties are the table of these topics, and every protection of them
+/// starts with a lookup in it. Immutable. These rules apply to all rows:
+/// <list type="bullet">
+/// <item>Clients cannot delete its records, add partitions, enable tiered storage, or change a required setting.</item>
+/// <item>It cannot back a queue, receive messages from an exchange or dead letters, or join a client's transaction.</item>
+/// <item>Producers are rejected if it is internal, and otherwise need CLUSTER_ACTION.</item>
+/// </list>
 /// </summary>
 public sealed class InternalTopic
 {
     private const string PolicyKey = "cleanup.policy";
+    private const string RetentionKey = "retention.ms";
+    private const string MinInSyncKey = "min.insync.replicas";
 
-    private readonly string _configPrefix;
-    private readonly (string Key, string Value)[] _required;
-    private readonly Func<NodeConfig, (string Key, string Value)[]> _defaults;
-
-    /// <param name="configPrefix">The prefix of the node's settings for the topic.</param>
-    /// <param name="required">The settings that must not change.</param>
-    /// <param name="defaults">The other settings.</param>
-    private InternalTopic(string name, string configPrefix, (string, string)[] required, Func<NodeConfig, (string, string)[]> defaults) =>
-        (Name, _configPrefix, _required, _defaults) = (name, configPrefix, required, defaults);
+    private InternalTopic(string name, string contents) => (Name, Contents) = (name, contents);
 
     public static InternalTopic Offsets { get; } =
-        new("__consumer_offsets", "offsets.topic", [(PolicyKey, "compact")], _ => [("compression.type", "producer")]);
-
-    public static InternalTopic Transactions { get; } =
-        new("__transaction_state", "transaction.state.log", [(PolicyKey, "compact")], config =>
-            [
-                ("compression.type", "uncompressed"),
-                ("min.insync.replicas", $"{config.TransactionStateLogMinIsr}"),
-                ("unclean.leader.election.enable", "false"),
-            ]
-        );
-
-    /// <summary>Kafka's share coordinator deletes old records itself (KIP-932).</summary>
-    public static InternalTopic ShareState { get; } =
-        new("__share_group_state", "share.coordinator.state.topic", [(PolicyKey, "delete"), ("retention.ms", "-1")], config =>
-            [("compression.type", "producer"), ("min.insync.replicas", $"{config.ShareCoordinatorStateTopicMinIsr}")]
-        );
-
-    /// <summary>The exchanges, queues and bindings of AMQP. It has as many replicas as the offsets. Kafka never reads it.</summary>
-    public static InternalTopic AmqpTopology { get; } =
-        new("__amqp_topology", "offsets.topic", [(PolicyKey, "compact"), ("delete.retention.ms", "3600000")], _ =>
-            [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", "8388608")]
-        )
+        new("__consumer_offsets", "committed offsets")
         {
-            PartitionCount = 1,
+            IsInternal = true,
+            RequiredSettings = [(PolicyKey, "compact")],
+            DefaultSettings = (_, _) => [("compression.type", "producer")],
+            FindDependent = FindQueues,
         };
 
-    public static IReadOnlyList<InternalTopic> All { get; } = [Offsets, Transactions, ShareState, AmqpTopology];
+    public static InternalTopic Transactions { get; } =
+        new("__transaction_state", "transaction state")
+        {
+            IsInternal = true,
+            ConfigPrefix = "transaction.state.log",
+            RequiredSettings = [(PolicyKey, "compact")],
+            DefaultSettings = (config, _) =>
+                [
+                    ("compression.type", "uncompressed"),
+                    (MinInSyncKey, $"{config.TransactionStateLogMinIsr}"),
+                    ("unclean.leader.election.enable", "false"),
+                ],
+        };
 
-    /// <summary>Null if the node's settings decide.</summary>
-    private int? PartitionCount { get; init; }
+    /// <summary>The delivery state of share groups and queues. The share coordinator deletes old records itself (KIP-932).</summary>
+    public static InternalTopic ShareState { get; } =
+        new("__share_group_state", "acknowledgements")
+        {
+            IsInternal = true,
+            ConfigPrefix = "share.coordinator.state.topic",
+            RequiredSettings = [(PolicyKey, "delete"), (RetentionKey, "-1")],
+            DefaultSettings = (config, _) =>
+                [("compression.type", "producer"), (MinInSyncKey, $"{config.ShareCoordinatorStateTopicMinIsr}")],
+            FindDependent = FindQueues,
+        };
+
+    /// <summary>The AMQP exchanges, queues and bindings. Kafka never reads this topic.</summary>
+    public static InternalTopic AmqpTopology { get; } =
+        new("__amqp_topology", "queues and bindings")
+        {
+            IsInternal = true,
+            IsAlwaysDurable = true,
+            PartitionCount = 1,
+            RequiredSettings = [(PolicyKey, "compact"), ("delete.retention.ms", "3600000")],
+            DefaultSettings = (_, _) => [("compression.type", "producer"), ("flush.policy", "group"), ("segment.bytes", $"{8 << 20}")],
+            FindDependent = FindQueues,
+        };
+
+    /// <summary>The list of remote segments (KIP-405). Kafka brokers create and write this topic as ordinary clients.</summary>
+    public static InternalTopic RemoteLogMetadata { get; } =
+        new("__remote_log_metadata", "the list of remote segments")
+        {
+            IsAlwaysDurable = true,
+            IgnoresRetention = true,
+            RequiredSettings = [(PolicyKey, "delete"), (RetentionKey, "-1"), ("retention.bytes", "-1")],
+            FindDependent = (name, image) =>
+                image.Configs.Values.Any(TopicConfigs.IsTiered)
+                    ? $"The topics with remote.storage.enable need {name}. Delete them first."
+                    : null,
+        };
+
+    /// <summary>The schema registry's data. While no broker runs the registry, it is an ordinary topic for other registries.</summary>
+    public static InternalTopic Schemas { get; } =
+        new(RegistryCall.Topic, "schemas")
+        {
+            IsAlwaysDurable = true,
+            IgnoresRetention = true,
+            IsBackedUp = true,
+            PartitionCount = 1,
+            Rejection = ErrorCode.InvalidRequest,
+            RequiredSettings = [(PolicyKey, "compact")],
+            DefaultSettings = (_, replicas) =>
+                [
+                    ("flush.policy", "group"),
+                    (MinInSyncKey, replicas < 3 ? "1" : "2"),
+                    ("segment.bytes", $"{64 << 20}"),
+                    ("unclean.leader.election.enable", "false"),
+                ],
+            // The registry does not use a topic with several partitions, and only a deletion can repair one.
+            FindDependent = (name, image) =>
+                image.FindTopic(name) is { Partitions.Count: > 1 }
+                    ? null
+                    : $"The schema registry needs {name}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all brokers first.",
+        };
+
+    public static IReadOnlyList<InternalTopic> All => Table;
+
+    private static InternalTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas];
 
     public string Name { get; }
 
-    public string ReplicationKey => _configPrefix + ".replication.factor";
+    /// <summary>Kafka's flag for a topic that only coordinators append to. Clients hide such topics.</summary>
+    public bool IsInternal { get; private init; }
 
-    /// <summary>Finds an internal topic by its name; null for the name of an ordinary topic.</summary>
-    public static InternalTopic? Find(string name) => All.FirstOrDefault(topic => topic.Name == name);
+    /// <summary>Whether replicas flush each batch before they acknowledge it, regardless of the topic's settings.</summary>
+    public bool IsAlwaysDurable { get; private init; }
+
+    /// <summary>Whether retention is disabled regardless of the topic's settings, which other software may have chosen.</summary>
+    public bool IgnoresRetention { get; private init; }
+
+    /// <summary>Whether a backup copies the log. For the other system topics, a backup stores the state instead.</summary>
+    public bool IsBackedUp { get; private init; }
+
+    /// <summary>The settings without which the topic would lose records.</summary>
+    public IReadOnlyList<(string Key, string Value)> RequiredSettings { get; private init; } = [];
+
+    /// <summary>The broker setting for the default replication factor.</summary>
+    public string ReplicationKey => ConfigPrefix + ".replication.factor";
+
+    /// <summary>The error for a request that adds partitions.</summary>
+    public Fault RepartitionFault =>
+        new(Rejection ?? ErrorCode.InvalidPartitions, $"{Name} must keep its partition count, or the cluster loses track of {Contents}.");
+
+    /// <summary>What the topic stores, for error messages.</summary>
+    private string Contents { get; }
+
+    /// <summary>The prefix of the broker settings for partition count, replication factor and segment size.</summary>
+    private string ConfigPrefix { get; init; } = "offsets.topic";
+
+    /// <summary>The required partition count; null if the broker settings decide.</summary>
+    private int? PartitionCount { get; init; }
+
+    /// <summary>The error code for all rejected changes; null for the usual code of each operation.</summary>
+    private ErrorCode? Rejection { get; init; }
+
+    /// <summary>Returns further settings for a replication factor. Null if the creator must supply all settings.</summary>
+    private Func<NodeConfig, int, (string Key, string Value)[]>? DefaultSettings { get; init; }
+
+    /// <summary>Explains what prevents the deletion of the named topic; null if nothing does.</summary>
+    private Func<string, MetadataImage, string?> FindDependent { get; init; } = (_, _) => null;
+
+    /// <summary>Returns the row of a topic; null for an ordinary topic.</summary>
+    /// <param name="node">This node's settings, for callers that run before the image contains its registration.</param>
+    public static InternalTopic? Find(string? name, MetadataImage image, NodeConfig? node = null)
+    {
+        var row = RowOf(name);
+        return row != Schemas || image.HasSchemaRegistry || node?.SchemaRegistryListener is { Length: > 0 } ? row : null;
+    }
+
+    /// <summary>Returns <see cref="IsInternal"/> for any topic name.</summary>
+    public static bool IsInternalName(string name) => RowOf(name) is { IsInternal: true };
+
+    /// <summary>Returns whether a name has Kafka's prefix for system topics, or collides with that prefix.</summary>
+    public static bool HasReservedPrefix(string name) => name is ['_' or '.', '_' or '.', ..];
 
     /// <summary>
-    /// Fills in what a request leaves to the defaults, from the node's settings for this topic. The replication factor never grows by
-    /// itself, so the controller rejects the topic until enough brokers are registered, as in Kafka.
+    /// Fills in what a creation request leaves to the defaults. The replication factor never grows by itself, so the controller rejects the
+    /// topic until enough brokers are registered, as in Kafka.
     /// </summary>
     /// <param name="replicasMax">Limits the default replication factor.</param>
     public void Complete(CreateTopicsRequest.CreatableTopic topic, NodeConfig config, int replicasMax = int.MaxValue)
     {
+        if (DefaultSettings is null)
+            return;
         if (topic is { NumPartitions: -1, Assignments: [] })
-            topic.NumPartitions = PartitionCount ?? config.Int(_configPrefix + ".num.partitions");
+            topic.NumPartitions = PartitionCount ?? config.Int(ConfigPrefix + ".num.partitions");
         if (topic is { ReplicationFactor: -1, Assignments: [] })
             topic.ReplicationFactor = (short)Math.Min(config.Int(ReplicationKey), replicasMax);
         (string, string)[] settings =
         [
-            .. _required,
-            .. _defaults(config),
-            ("segment.bytes", config.Text(_configPrefix + ".segment.bytes")!),
+            .. RequiredSettings,
+            .. DefaultSettings(config, topic.Assignments is [var first, ..] ? first.BrokerIds.Count : topic.ReplicationFactor),
+            ("segment.bytes", config.Text(ConfigPrefix + ".segment.bytes")!),
         ];
         foreach (var (key, value) in settings)
         {
@@ -85,16 +193,51 @@ public sealed class InternalTopic
         }
     }
 
-    /// <summary>
-    /// INVALID_CONFIG if a required setting gets another value or none. A topic that is wrong already may keep its value.
-    /// </summary>
-    internal Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values)
+    /// <summary>Returns an error while a feature depends on the topic; null if it may be deleted.</summary>
+    public Fault? FaultOfDeletion(MetadataImage image) =>
+        FindDependent(Name, image) is { } reason ? new(Rejection ?? ErrorCode.PolicyViolation, reason) : null;
+
+    /// <summary>Returns an error for the first required setting that a request violates; null if there is none.</summary>
+    /// <param name="violates">Receives each key with its required value.</param>
+    public Fault? FaultOfSettings(Func<string, string, bool> violates) =>
+        RequiredSettings.FirstOrDefault(setting => violates(setting.Key, setting.Value)) is ({ } key, var required)
+            ? new(Rejection ?? ErrorCode.InvalidConfig, $"{Name} must have {key}={required}, or it loses {Contents}.")
+            : null;
+
+    /// <summary>Validates the partition count and the settings of a completed creation request.</summary>
+    internal Fault? FaultOfCreation(CreateTopicsRequest.CreatableTopic topic, IReadOnlyDictionary<string, string> values)
     {
-        foreach (var (key, required) in _required)
+        if (PartitionCount is { } count && Math.Max(topic.NumPartitions, topic.Assignments.Count) != count)
+            return new(ErrorCode.InvalidPartitions, $"{Name} must have {Plural.Of(count, "partition")}.");
+        // Kafka brokers choose their own settings, which include a retention. Automatic creation sets none.
+        var isFromKafka = this == RemoteLogMetadata && values.ContainsKey(RetentionKey);
+        return FaultOfTiering(values)
+            ?? FaultOfSettings((key, required) => !isFromKafka && values.GetValueOrDefault(key)?.Trim() != required);
+    }
+
+    /// <summary>Validates a configuration change. A setting that is already wrong may keep its value.</summary>
+    internal Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>
+        FaultOfTiering(values)
+        ?? FaultOfSettings(
+            (key, required) =>
+                values.GetValueOrDefault(key) is var value && value?.Trim() != required && value != old.GetValueOrDefault(key)
+        );
+
+    private Fault? FaultOfTiering(IReadOnlyDictionary<string, string> values) =>
+        TopicConfigs.IsTiered(values)
+            ? new(ErrorCode.InvalidConfig, $"{Name} cannot have remote.storage.enable, because the brokers need it on their disks.")
+            : null;
+
+    private static string? FindQueues(string name, MetadataImage image) =>
+        QueueResources.HasQueues(image) ? $"The durable queues of AMQP need {name}. Delete them first." : null;
+
+    /// <summary>Finds a row without allocating, because each produced batch is checked.</summary>
+    private static InternalTopic? RowOf(string? name)
+    {
+        foreach (var row in Table)
         {
-            var value = values.GetValueOrDefault(key);
-            if (value?.Trim() != required && value != old.GetValueOrDefault(key))
-                return new(ErrorCode.InvalidConfig, $"{Name} must have {key}={required}, or it loses records that its coordinators need.");
+            if (row.Name == name)
+                return row;
         }
 
         return null;

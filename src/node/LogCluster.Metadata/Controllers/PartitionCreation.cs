@@ -57,13 +57,8 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
                 ErrorCode.InvalidPartitions,
                 "An exchange keeps its partitions, or a cancellation would no longer meet its message."
             );
-        if (topic.IsInternal || topic.Name == TieredTopics.MetadataTopic)
-        {
-            return new Fault(
-                ErrorCode.InvalidPartitions,
-                $"{topic.Name} must keep its {present} partition(s): with more, its coordinators would no longer find their records."
-            );
-        }
+        if (InternalTopic.Find(topic.Name, _image) is { } system)
+            return system.RepartitionFault;
 
         var added = wanted.Count - present;
         if (wanted.Assignments is { } assignments && assignments.Count != added)

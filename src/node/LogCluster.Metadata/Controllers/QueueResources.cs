@@ -100,13 +100,7 @@ public static class QueueResources
         bool Changes(string key) => values.GetValueOrDefault(key) != old.GetValueOrDefault(key);
     }
 
-    /// <summary>POLICY_VIOLATION for an internal topic without which the queues would forget their messages or their progress.</summary>
-    internal static Fault? FaultOfDeletion(string topic, MetadataImage image) =>
-        InternalTopic.Find(topic) is { } kind && kind != InternalTopic.Transactions && HasQueues(image)
-            ? new(ErrorCode.PolicyViolation, $"The durable queues of AMQP need {topic}. Delete them first.")
-            : null;
-
-    private static bool HasQueues(MetadataImage image) => image.Configs.Values.Any(values => QueueIdIn(values) is not null);
+    internal static bool HasQueues(MetadataImage image) => image.Configs.Values.Any(values => QueueIdIn(values) is not null);
 
     private static string? QueueIdIn(IReadOnlyDictionary<string, string> values) =>
         values.GetValueOrDefault(IdKey) is { Length: > 0 } id ? id : null;

@@ -36,8 +36,12 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             .Select(TopicNames.Normalize)
             .ToHashSet(StringComparer.Ordinal);
         var similar = wanted.Count == 0 ? [] : _image.Topics.Keys.Where(name => wanted.Contains(TopicNames.Normalize(name)));
-        // An ordinary topic must not take the place of an internal one that does not exist yet.
-        foreach (var name in similar.Concat(InternalTopic.All.Select(topic => topic.Name)))
+        // An ordinary topic must not take the place of a system topic that does not exist yet.
+        foreach (
+            var name in similar.Concat(
+                InternalTopic.All.Select(topic => topic.Name).Where(name => InternalTopic.Find(name, _image) is not null)
+            )
+        )
             _collisions[TopicNames.Normalize(name)] = name;
         var duplicates = request
             .Topics.GroupBy(topic => topic.Name, StringComparer.Ordinal)
@@ -67,15 +71,13 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.TopicAlreadyExists, $"Topic '{topic.Name}' already exists.");
         if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other) && other != topic.Name)
             return Reject(topic, ErrorCode.InvalidTopicException, $"Topic '{topic.Name}' collides with existing topic: {other}");
-        var internalTopic = InternalTopic.Find(topic.Name);
-        internalTopic?.Complete(topic, _defaults.Config);
+        var system = InternalTopic.Find(topic.Name, _image);
+        system?.Complete(topic, _defaults.Config);
         var configs = topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value));
         if (TopicConfigs.Validate(_defaults.Config, configs) is { } badConfig)
             return Reject(topic, ErrorCode.InvalidConfig, badConfig);
-        if (internalTopic?.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } badShape)
+        if (system?.FaultOfCreation(topic, OverridesOf(topic)) is { } badShape)
             return Reject(topic, badShape);
-        if (TieredTopics.FaultOfChange(topic.Name, TopicConfigs.NoOverrides, OverridesOf(topic)) is { } misuse)
-            return Reject(topic, misuse);
         if (!isOfNode && QueueResources.FaultOfCreation(OverridesOf(topic)) is { } forged)
             return Reject(topic, forged);
         if (!isOfNode && BackupKeys.FaultOfChange(TopicConfigs.NoOverrides, OverridesOf(topic)) is { } reserved)

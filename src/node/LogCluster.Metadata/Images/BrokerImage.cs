@@ -21,6 +21,11 @@ public sealed record BrokerImage(
     ImmutableArray<Uuid> LogDirectories
 )
 {
+    /// <summary>
+    /// The feature by which a broker announces that it runs the schema registry. It is never finalized, so Kafka only stores it.
+    /// </summary>
+    public const string SchemaRegistryFeature = "logcluster.schema.registry";
+
     /// <summary>The broker asked to shut down, and its leadership is moving to others (KIP-841).</summary>
     public bool IsInControlledShutdown { get; init; }
 

@@ -57,6 +57,9 @@ public sealed record MetadataImage
     /// <summary>The newest level before the cluster has one.</summary>
     public short MetadataVersion => Features.GetValueOrDefault(MetadataVersions.FeatureName, MetadataVersions.Newest);
 
+    /// <summary>Whether any registered broker runs the schema registry, including brokers that are down.</summary>
+    public bool HasSchemaRegistry => Brokers.Values.Any(broker => broker.Features.ContainsKey(BrokerImage.SchemaRegistryFeature));
+
     public TopicImage? FindTopic(string name) => Topics.GetValueOrDefault(name);
 
     /// <summary>The topics with the prefix of a tenant. It looks at all topics.</summary>
@@ -110,13 +113,6 @@ public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<
 {
     /// <summary>It was created automatically with the name of an AMQP queue's topic. That queue may adopt it while it is unused.</summary>
     public bool IsPlaceholder { get; init; }
-
-    /// <summary>True for a topic in which the cluster stores its own state.</summary>
-    public bool IsInternal => IsNameOfInternal(Name);
-
-    /// <summary>True for the topics that only coordinators write to.</summary>
-    public static bool IsNameOfInternal(string name) =>
-        name is "__consumer_offsets" or "__transaction_state" or "__share_group_state" or "__amqp_topology";
 }
 
 /// <summary>What a dynamic configuration value belongs to. The types are Kafka's.</summary>

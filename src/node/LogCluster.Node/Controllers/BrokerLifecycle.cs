@@ -295,9 +295,13 @@ public sealed record BrokerIdentity(
     IReadOnlyList<BrokerEndpoint> Endpoints,
     string? Rack,
     long PreviousEpoch,
-    TimeSpan HeartbeatInterval
+    TimeSpan HeartbeatInterval,
+    bool RunsSchemaRegistry
 )
 {
+    private IEnumerable<(string Name, short Min, short Max)> Features =>
+        RunsSchemaRegistry ? [.. SupportedFeatures.WithOwn, (BrokerImage.SchemaRegistryFeature, 0, 1)] : SupportedFeatures.WithOwn;
+
     /// <param name="directories">The ids of the log directories that are online (KIP-858).</param>
     public BrokerRegistrationRequest Registration(IEnumerable<Uuid> directories) =>
         new()
@@ -306,7 +310,7 @@ public sealed record BrokerIdentity(
             ClusterId = ClusterId,
             IncarnationId = IncarnationId,
             Listeners = [.. Endpoints.Select(endpoint => endpoint.ToWire())],
-            Features = [.. SupportedFeatures.WithOwn.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name))],
+            Features = [.. Features.Select(feature => new FeatureRange(feature.Min, feature.Max).ToWire(feature.Name))],
             Rack = Rack,
             LogDirs = [.. directories],
             PreviousBrokerEpoch = PreviousEpoch,

@@ -65,7 +65,9 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     private CreateTopicsRequest Completed(CreateTopicsRequest request)
     {
         foreach (var topic in request.Topics)
-            InternalTopic.Find(topic.Name)?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
+            InternalTopic
+                .Find(topic.Name, metadata.Current)
+                ?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
         return request;
     }
 }

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 
@@ -57,10 +58,10 @@ public sealed class TopicService(
     public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
     {
         var access = authorizer.AccessOf(sender);
-        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero) ?? KeepSchemas(name));
+        var deniedNames = TakeDenied(request.TopicNames, name => CheckDeletion(access, name, Uuid.Zero) ?? CheckSystemTopic(name));
         var denied = TakeDenied(request.Topics, topic =>
             CheckDeletion(access, topic.Name, topic.TopicId)
-            ?? KeepSchemas(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId))
+            ?? CheckSystemTopic(topic.Name ?? metadata.Current.TopicNamesById.GetValueOrDefault(topic.TopicId))
         );
         var response = await DeleteAllowedAsync(request, CallOf(sender, ApiKey.DeleteTopics, version));
         foreach (var topic in response.Responses.Where(topic => topic.ErrorCode == ErrorCode.None))
@@ -122,7 +123,8 @@ public sealed class TopicService(
             : denial;
     }
 
-    private Fault? KeepSchemas(string? topic) => SchemaTopic.FaultOfChange(topic, config);
+    /// <summary>Repeats the controller's check, which a Kafka controller does not make.</summary>
+    private Fault? CheckSystemTopic(string? topic) => InternalTopic.Find(topic, metadata.Current)?.FaultOfDeletion(metadata.Current);
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
     {

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Runtime.CompilerServices;
+using LogCluster.Coordinators.Durability;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
@@ -49,6 +50,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     /// <summary>Keeps the order between two changes, since each checkpoint needs it. A change replaces the box.</summary>
     private volatile StrongBox<Partition[]?> _sorted = new();
+
+    private readonly DurableTopics _durable = new();
 
     private MetadataImage _image = MetadataImage.Empty;
 
@@ -170,6 +173,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     private void ApplyAll(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
+        var before = (_durable.NeedsFilters, _image.HasSchemaRegistry);
         _image = image;
         foreach (var gone in _preferredDirectories.Keys.Where(partition => image.FindTopic(partition.Topic) is null).ToList())
             _preferredDirectories.Remove(gone);
@@ -177,6 +181,10 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         foreach (var topicId in touched.Where(id => image.FindTopic(id) is null))
             RemoveAll(topicId);
         var affected = config.Apply(image) ? image.Topics.Values : touched.Select(image.FindTopic).OfType<TopicImage>();
+        _durable.Apply(image, config.Current, touched.Union(affected.Select(topic => topic.Id)));
+        // The settings of system topics and exchanges depend on these two properties of the cluster.
+        if (before != (_durable.NeedsFilters, image.HasSchemaRegistry))
+            affected = image.Topics.Values;
         foreach (var topic in affected)
             ApplyTopic(topic);
     }
@@ -199,7 +207,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
     }
 
-    private PartitionSettings SettingsOf(TopicImage topic) => TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf);
+    private PartitionSettings SettingsOf(TopicImage topic) =>
+        TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf, _durable);
 
     /// <summary>Changes one partition. A failure is reported, and does not stop the others.</summary>
     private bool TryChange(TopicPartition name, Action change)

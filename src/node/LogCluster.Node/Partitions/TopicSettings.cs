@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Durability;
 using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
@@ -14,7 +15,15 @@ namespace LogCluster.Node.Partitions;
 public static class TopicSettings
 {
     /// <param name="self">This node: a topic may throttle the replicas of single brokers.</param>
-    public static PartitionSettings From(TopicImage named, MetadataImage image, NodeConfig node, NodeId self, RecordRuleOf ruleOf)
+    /// <param name="durable">Provides the flush filter. Null if the settings are not for a replica.</param>
+    public static PartitionSettings From(
+        TopicImage named,
+        MetadataImage image,
+        NodeConfig node,
+        NodeId self,
+        RecordRuleOf ruleOf,
+        DurableTopics? durable = null
+    )
     {
         var topic = new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(named.Name)));
         // The leader of an exchange deletes old records itself, and counts delays from the append.
@@ -24,11 +33,10 @@ public static class TopicSettings
         var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
         var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
 
-        // Without its records the segments in the bucket cannot be found. Ours have no keys, so a compacted one refuses them.
-        var listsSegments = named.Name == TieredTopics.MetadataTopic;
+        var system = InternalTopic.Find(named.Name, image, node);
+        // Kafka may have created the topic with compaction, but our records in it have no keys.
+        var listsSegments = system == InternalTopic.RemoteLogMetadata;
         var isRestored = topic.RestoreSource is { Length: > 0 };
-        // The registry refuses a topic with retention, and must still have all ids when that is corrected.
-        var hasSchemas = named.Name == RegistryCall.Topic && node.SchemaRegistryListener is { Length: > 0 };
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
@@ -39,16 +47,16 @@ public static class TopicSettings
             IndexIntervalBytes = topic.IndexIntervalBytes,
             RetentionMs = isRestored ? -1 : topic.RetentionMs,
             RetentionBytes = isRestored ? -1 : topic.RetentionBytes,
-            DeletesByRetention = exchange is null && !listsSegments && !hasSchemas && topic.HasPolicy("delete"),
+            DeletesByRetention = exchange is null && system is not { IgnoresRetention: true } && topic.HasPolicy("delete"),
             Compacts = compacts && !listsSegments && !isRestored,
             MinCleanableRatio = topic.MinCleanableDirtyRatio,
             MinCompactionLagMs = topic.MinCompactionLagMs,
             MaxCompactionLagMs = topic.MaxCompactionLagMs,
             DeleteRetentionMs = topic.DeleteRetentionMs,
-            // Segments leave the disks once that topic has the record of their copy, so a power loss must not take it.
-            FlushMessages = listsSegments ? 1 : topic.FlushMessages,
+            FlushMessages = system is { IsAlwaysDurable: true } && !topic.IsDurable ? 1 : topic.FlushMessages,
             FlushMs = topic.FlushMs,
             FlushesInGroups = topic.FlushPolicy == "group",
+            FlushFilter = durable?.FilterOf(named.Name, topic),
             FileDeleteDelayMs = topic.FileDeleteDelayMs,
             ProducerIdExpirationMs = node.ProducerIdExpirationMs,
             Tier = isTiered ? TierOf(topic) : null,

@@ -8,7 +8,7 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The only way by which a client deletes records (KIP-107). It needs DELETE on the topic, and internal topics keep their records.
+/// The only way by which a client deletes records (KIP-107). It needs DELETE on the topic, and system topics keep their records.
 /// So does the topic of an AMQP queue, which alone knows the messages that are done. Thread-safe.
 /// </summary>
 public sealed class DeletionService(RecordContext node)
@@ -29,7 +29,7 @@ public sealed class DeletionService(RecordContext node)
         return partitions.ConvertAll(wanted =>
             denial is not null ? Refuse(denial.Code)
             : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
-            : TopicImage.IsNameOfInternal(topic) || topic == TieredTopics.MetadataTopic ? Refuse(ErrorCode.InvalidTopicException)
+            : node.Partitions.FindSystemTopic(topic) is not null ? Refuse(ErrorCode.InvalidTopicException)
             : node.Partitions.IsOfQueue(topic) ? Refuse(ErrorCode.PolicyViolation)
             : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask()
         );

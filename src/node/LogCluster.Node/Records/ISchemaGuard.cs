@@ -6,9 +6,6 @@ namespace LogCluster.Node.Records;
 /// <summary>The schemas of the cluster, as the <see cref="ProduceService"/> needs them. Thread-safe.</summary>
 public interface ISchemaGuard
 {
-    /// <summary>This node runs the registry, so <c>_schemas</c> is no topic for clients.</summary>
-    bool OwnsTopic { get; }
-
     ISchemaCheck CheckFor(string topic, SchemaDemand demand);
 
     /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>

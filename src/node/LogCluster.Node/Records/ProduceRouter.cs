@@ -12,7 +12,7 @@ namespace LogCluster.Node.Records;
 /// redirected. Thread-safe. A write passes these steps:
 /// <list type="number">
 /// <item>
-/// Its topic must not be internal, and the sender needs WRITE on it. A leader of Kafka would only check the rights of this node.
+/// Its topic must not be a system topic, and the sender needs WRITE on it. A Kafka leader would only check this node's permissions.
 /// </item>
 /// <item>It waits until the sender's quota on this node covers it. A leader could only mute the connection that all senders share.</item>
 /// <item>The <see cref="ProduceService"/> of the leader checks the sender again, and appends with acks=all.</item>
@@ -27,15 +27,21 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
     private const int TimeoutMs = 4_000;
 
     /// <summary>Makes one attempt, and returns the error of that Produce. After a retriable one the batch may have been appended.</summary>
-    public Task<ErrorCode> WriteAsync(Sender sender, RoutedBatch batch) => RouteAsync(sender, batch);
+    public Task<ErrorCode> WriteAsync(Sender sender, RoutedBatch batch) => WriteMessagesAsync(sender, batch);
 
-    /// <summary>The same with the rights of this node: for the cluster's own records, and for older work without an owner.</summary>
-    public Task<ErrorCode> WriteAsNodeAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
+    /// <summary>Writes client messages with this node's permissions. The caller has authorized them, or they have no owner.</summary>
+    public Task<ErrorCode> WriteAsNodeAsync(RoutedBatch batch) => WriteMessagesAsync(sender: null, batch);
+
+    /// <summary>Writes the cluster's own records to a system topic. Never pass data that a client supplied.</summary>
+    public Task<ErrorCode> WriteSystemRecordsAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
+
+    private Task<ErrorCode> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
+        node.Partitions.FindSystemTopic(batch.Topic.Name) is null
+            ? RouteAsync(sender, batch)
+            : Task.FromResult(ErrorCode.InvalidTopicException);
 
     private async Task<ErrorCode> RouteAsync(Sender? sender, RoutedBatch batch)
     {
-        if (batch.Topic.IsInternal)
-            return ErrorCode.InvalidTopicException;
         if (sender is { } guarded)
         {
             if (node.Authorizer.AccessOf(guarded).Check(AclOperation.Write, Resource.Topic(batch.Topic.Name)) is { } denial)

@@ -106,7 +106,7 @@ public sealed class ProduceService(
             // The batches of a topic follow each other, so a denial is audited once.
             if (checkedTopic != batch.Topic)
                 denial = ofTransaction ?? access.CheckTopic(AclOperation.Write, batch.Topic.IsById, batch.Topic.Id, batch.Topic.Name);
-            denial ??= CheckClusterTopic(access, batch);
+            denial ??= CheckSystemTopic(access, batch);
             checkedTopic = batch.Topic;
             if (denial is not null)
                 batch.Result = ProduceResult.Refused(denial.Code);
@@ -114,12 +114,12 @@ public sealed class ProduceService(
     }
 
     /// <summary>
-    /// Brokers of Kafka write there as ordinary producers. But such a record can hide or delete the records of any topic. Likewise, a
-    /// record among the schemas changes what the records of any topic mean.
+    /// Requires CLUSTER_ACTION for a system topic that accepts producers. A record there can hide, delete or reinterpret the records of
+    /// any other topic.
     /// </summary>
-    private Fault? CheckClusterTopic(Access access, ProducedBatch batch) =>
+    private Fault? CheckSystemTopic(Access access, ProducedBatch batch) =>
         node.Partitions.Find(batch.Topic, batch.Partition)?.TopicPartition.Topic is { } topic
-        && (topic == TieredTopics.MetadataTopic || (topic == RegistryCall.Topic && schemas.OwnsTopic))
+        && node.Partitions.FindSystemTopic(topic) is { IsInternal: false }
         && access.Check(AclOperation.ClusterAction, Resource.Cluster) is not null
             ? Resource.Topic(topic).Denial
             : null;
@@ -191,7 +191,7 @@ public sealed class ProduceService(
         if (partition is null)
             return ProduceResult.Refused(node.Partitions.WhyMissing(batch.Topic, batch.Partition));
         var topic = partition.TopicPartition.Topic;
-        if (TopicImage.IsNameOfInternal(topic))
+        if (InternalTopic.IsInternalName(topic))
             return ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}");
         if (batch.Records.IsNull)
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");

@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
@@ -57,7 +58,7 @@ internal sealed class ProducedTransaction
                 found.Refusal = ProduceResult.Refused(ErrorCode.InvalidProducerIdMapping, "A request has batches of one transaction only.");
             else if (
                 partitions.Find(batch.Topic, batch.Partition) is { } partition
-                && !TopicImage.IsNameOfInternal(partition.TopicPartition.Topic)
+                && !InternalTopic.IsInternalName(partition.TopicPartition.Topic)
             )
                 found.Add(partition, batch.Records.Memory, header.BaseSequence);
         }

@@ -128,6 +128,9 @@ public abstract record Finding
 
     public sealed record NotCompacted(string Topic, string Policy) : Finding;
 
+    /// <summary>The schema registry rejects all requests, because its topic has more than one partition.</summary>
+    public sealed record SchemasPartitioned(int PartitionCount) : Finding;
+
     public sealed record TooFewReplicas(string Topic, int Count, string Key, IReadOnlyList<int> Wanted) : Finding;
 
     public sealed record TransactionsUnknown : Finding;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
+using LogCluster.Rules;
 
 namespace LogCluster.Admin.Health;
 
@@ -19,12 +20,14 @@ internal static class InternalTopicChecks
     {
         var metadata = await admin.Cluster.DescribeAsync(null);
         var present = Shapes.Where(shape => metadata.Topics.ContainsKey(shape.Topic)).ToList();
+        var problems = metadata.Topics.TryGetValue(RegistryCall.Topic, out var schemas)
+            ? await CheckSchemasAsync(admin, schemas.Partitions.Count)
+            : [];
         if (present.Count == 0)
-            return (new Finding.NoInternalTopics(), []);
+            return (new Finding.NoInternalTopics(), problems);
         var silent = await admin.Cluster.FindSilentAsync();
         var policies = await admin.Configs.ReadTopicsAsync(present.Select(shape => shape.Topic), PolicyKey);
         var broker = metadata.Brokers.Values.FirstOrDefault(candidate => !silent.Contains(candidate.Id.Value));
-        var problems = new List<Finding>();
         foreach (var (topic, replicationKey) in present)
         {
             if (policies.FirstOrDefault(policy => policy.Topic == topic).Value?.Trim() is { } policy and not "compact")
@@ -46,5 +49,16 @@ internal static class InternalTopicChecks
         }
 
         return (new Finding.InternalTopicsInShape(), problems);
+    }
+
+    /// <summary>Checks the schema registry's topic, which may have been created before the registry was enabled.</summary>
+    private static async Task<List<Finding>> CheckSchemasAsync(AdminClient admin, int partitionCount)
+    {
+        if (!await admin.Registry.IsEnabledAsync())
+            return [];
+        if (partitionCount > 1)
+            return [new Finding.SchemasPartitioned(partitionCount)];
+        var policy = (await admin.Configs.ReadTopicsAsync([RegistryCall.Topic], PolicyKey)).FirstOrDefault().Value?.Trim();
+        return policy is null or "compact" ? [] : [new Finding.NotCompacted(RegistryCall.Topic, policy)];
     }
 }

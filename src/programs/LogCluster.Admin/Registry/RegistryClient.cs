@@ -27,6 +27,9 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
             return new(response.Body.RegistryStatus, response.Body.RegistryJson.ToArray());
         });
 
+    /// <summary>Returns whether the broker runs a registry, even one that rejects requests.</summary>
+    internal async Task<bool> IsEnabledAsync() => (await send(new("GET", "/", default))).Status != 0;
+
     public Task<List<string>> SubjectsAsync(bool withDeleted = false) =>
         CallAsync("GET", $"/subjects{Deleted(withDeleted)}", json =>
             json.EnumerateArray().Select(name => $"{name}").Order(StringComparer.Ordinal).ToList()

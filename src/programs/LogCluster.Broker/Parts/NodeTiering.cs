@@ -68,7 +68,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
         lock (_lock)
             creation = _creation = _creation.IsCompleted ? topics.TryCreateAsync(PlanTopic(isOnlyNode), owner: null) : _creation;
         await creation;
-        return _node.Replication.Image.FindTopic(TieredTopics.MetadataTopic);
+        return _node.Replication.Image.FindTopic(InternalTopic.RemoteLogMetadata.Name);
     }
 
     private CreateTopicsRequest.CreatableTopic PlanTopic(bool isOnlyNode)
@@ -80,13 +80,13 @@ internal sealed class NodeTiering : INodePart, IDisposable
         var inSync = Math.Min(settings.MetadataMinInSync, Math.Max(1, replicas - 1));
         (string Key, string Value)[] configs =
         [
-            .. TieredTopics.MetadataSettings,
+            .. InternalTopic.RemoteLogMetadata.RequiredSettings,
             ("min.insync.replicas", $"{inSync}"),
             ("unclean.leader.election.enable", "false"),
         ];
         return new()
         {
-            Name = TieredTopics.MetadataTopic,
+            Name = InternalTopic.RemoteLogMetadata.Name,
             NumPartitions = settings.MetadataPartitionCount,
             ReplicationFactor = (short)replicas,
             Configs =

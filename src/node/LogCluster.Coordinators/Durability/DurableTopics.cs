@@ -1,0 +1,69 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Storage;
+
+namespace LogCluster.Coordinators.Durability;
+
+/// <summary>
+/// Tracks the cluster's durable topics (<see cref="TopicConfigs.IsDurable"/>), and provides the flush filters for the logs that store their
+/// state (decision 0015). Only the metadata loader calls <see cref="Apply"/>; the other members are thread-safe.
+/// </summary>
+public sealed class DurableTopics
+{
+    private readonly ConcurrentDictionary<Uuid, bool> _ids = new();
+    private volatile MetadataImage _image = MetadataImage.Empty;
+    private volatile bool _isEmpty = true;
+
+    /// <summary>Whether any log needs a flush filter. A durable AMQP queue needs one even if it reads a non-durable topic.</summary>
+    public bool NeedsFilters => !_isEmpty || _image.FindTopic(InternalTopic.AmqpTopology.Name) is not null;
+
+    internal bool IsEmpty => _isEmpty;
+
+    /// <summary>Evaluates the topics that were created, reconfigured or deleted.</summary>
+    public void Apply(MetadataImage image, NodeConfig node, IEnumerable<Uuid> changed)
+    {
+        foreach (var id in changed)
+        {
+            if (
+                image.FindTopic(id) is { } topic
+                && InternalTopic.Find(topic.Name, image) is null
+                && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))).IsDurable
+            )
+                _ids[id] = true;
+            else
+                _ids.TryRemove(id, out _);
+        }
+
+        _isEmpty = _ids.IsEmpty;
+        _image = image;
+    }
+
+    /// <summary>
+    /// Returns the flush filter of a topic. Null if the topic stores no state of durable topics, flushes every batch anyway, or has an
+    /// explicit <c>flush.policy</c>.
+    /// </summary>
+    public IFlushFilter? FilterOf(string topic, TopicConfigs configs) =>
+        !NeedsFilters || configs.IsDurable || configs.Effective("flush.policy").Source == ConfigSource.DynamicTopic ? null
+        : topic == InternalTopic.Offsets.Name ? new OffsetsFlushFilter(this)
+        : topic == InternalTopic.Transactions.Name ? new TransactionFlushFilter(this)
+        : topic == InternalTopic.ShareState.Name ? new ShareStateFlushFilter(this)
+        : configs.ExchangeType is not null ? new ExchangeFlushFilter(this, TargetsOf(topic))
+        : null;
+
+    /// <summary>Returns whether a topic is durable, or unknown: a follower's metadata may lag behind its leader's.</summary>
+    internal bool MayContain(string topic) => _image.FindTopic(topic) is not { } found || _ids.ContainsKey(found.Id);
+
+    /// <inheritdoc cref="MayContain(string)"/>
+    internal bool MayContain(Uuid topicId) => !_image.TopicNamesById.ContainsKey(topicId) || _ids.ContainsKey(topicId);
+
+    private string[] TargetsOf(string exchange) =>
+        [
+            .. _image
+                .ConfigsOf(ConfigResource.Topic(exchange))
+                .SelectMany(setting => ExchangeSettings.TargetsOf(setting.Key, setting.Value))
+                .Distinct(StringComparer.Ordinal),
+        ];
+}

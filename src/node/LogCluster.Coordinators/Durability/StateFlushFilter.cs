@@ -1,0 +1,90 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol;
+using LogCluster.Protocol.GroupRecords;
+using LogCluster.Records;
+using LogCluster.Storage;
+
+namespace LogCluster.Coordinators.Durability;
+
+/// <summary>
+/// Selects the coordinator records that durable topics depend on. Each replica decides from the records themselves, so the replication
+/// protocol is unchanged. A flush also covers all earlier records of the partition.
+/// </summary>
+internal abstract record StateFlushFilter(DurableTopics Durable) : IFlushFilter
+{
+    public bool RequiresFlush(in RecordBatchView batch)
+    {
+        // Transactional offsets and their markers do not name the topics that the transaction wrote to.
+        if (batch.Header.IsTransactional)
+            return !Durable.IsEmpty;
+        using var records = new RecordReader(batch);
+        try
+        {
+            while (records.MoveNext())
+            {
+                if (Selects(records.Current.Key.Span.ToArray(), records.Current.Value.Span))
+                    return true;
+            }
+
+            return false;
+        }
+        catch (InvalidDataException)
+        {
+            // The coordinator reports unreadable records. An unnecessary flush is harmless.
+            return true;
+        }
+    }
+
+    /// <summary>Returns whether a record must be durable. The value of a tombstone is empty.</summary>
+    protected abstract bool Selects(byte[] key, ReadOnlySpan<byte> value);
+}
+
+/// <summary>
+/// Selects the committed offsets of durable topics, and the initialization and deletion of share groups. Membership is not flushed, because
+/// members rejoin after a power failure.
+/// </summary>
+internal sealed record OffsetsFlushFilter(DurableTopics Durable) : StateFlushFilter(Durable)
+{
+    protected override bool Selects(byte[] key, ReadOnlySpan<byte> value) =>
+        GroupRecordFrame.ReadKey(key, out _) switch
+        {
+            OffsetCommitKey offset => Durable.MayContain(offset.Topic),
+            // A share group that lost this record would initialize its partitions again, and skip their backlog.
+            ShareGroupStatePartitionMetadataKey => true,
+            ShareGroupMetadataKey => value.IsEmpty,
+            _ => false,
+        };
+}
+
+/// <summary>Selects producer epochs, and the partitions and the outcome of each transaction that may involve a durable topic.</summary>
+internal sealed record TransactionFlushFilter(DurableTopics Durable) : StateFlushFilter(Durable)
+{
+    protected override bool Selects(byte[] key, ReadOnlySpan<byte> value)
+    {
+        if (value.IsEmpty || Durable.IsEmpty)
+            return false;
+        var transaction = VersionPrefix.DecodeRecord<TransactionLogValue>(value.ToArray(), out _);
+        // If a completion is lost, the coordinator only sends the markers again.
+        if ((TransactionState)transaction.TransactionStatus is TransactionState.CompleteCommit or TransactionState.CompleteAbort)
+            return false;
+        // A record without partitions assigns an epoch, which must fence the previous producer after a power failure too.
+        return transaction.TransactionPartitions is not [_, ..] topics
+            || topics.Exists(topic => topic.Topic == InternalTopic.Offsets.Name || Durable.MayContain(topic.Topic));
+    }
+}
+
+/// <summary>Selects the delivery state of durable topics. Snapshots and updates have the same key fields (KIP-932).</summary>
+internal sealed record ShareStateFlushFilter(DurableTopics Durable) : StateFlushFilter(Durable)
+{
+    protected override bool Selects(byte[] key, ReadOnlySpan<byte> value) =>
+        Durable.MayContain(VersionPrefix.DecodeRecord<ShareSnapshotKey>(key, out _).TopicId);
+}
+
+/// <summary>
+/// Selects the store commits of an exchange with a durable target. An exchange that lost a commit would deliver its messages again.
+/// </summary>
+internal sealed class ExchangeFlushFilter(DurableTopics durable, string[] targets) : IFlushFilter
+{
+    public bool RequiresFlush(in RecordBatchView batch) => batch.Header.IsControl && Array.Exists(targets, durable.MayContain);
+}

@@ -1,0 +1,130 @@
+using LogCluster.Broker.Tests.Queues;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Simulation.Queues;
+
+namespace LogCluster.Broker.Tests.Replication;
+
+/// <summary>Internal state is flushed before its acknowledgement if, and only if, it belongs to a durable topic.</summary>
+public sealed class DurableStateTests : IDisposable
+{
+    private readonly MessageBroker _node = new(("errors.deadletterqueue.auto.create.topics.enable", "true"));
+
+    public DurableStateTests() => _node.Create("unrelated", ("flush.policy", "group"));
+
+    public static TheoryData<string, bool> Policies => new() { { "group", true }, { "async", false } };
+
+    public void Dispose() => _node.Dispose();
+
+    [Theory]
+    [MemberData(nameof(Policies))]
+    public void Committed_offsets_are_flushed_on_every_replica(string policy, bool isFlushed)
+    {
+        using var cluster = TestCluster.Combined(3, ("offsets.topic.num.partitions", "1"));
+        cluster.Run(1, async connection =>
+        {
+            await connection.FindCoordinatorAsync("g");
+            await cluster.CreateReplicatedAsync("unrelated", 1, ("flush.policy", "group"));
+            await cluster.CreateReplicatedAsync("t", 1, ("flush.policy", policy));
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            using var coordinator = await cluster.ConnectAsync((await cluster.DescribeAsync(1, "__consumer_offsets")).LeaderId);
+            var flushed = Enumerable.Range(1, 3).Select(_ => new List<string>()).ToList();
+            foreach (var (index, paths) in flushed.Index())
+                cluster.Machine(index + 1).Disk.Faults.Flushing = paths.Add;
+
+            await coordinator.CommitAsync("g", "t", (0, 7));
+
+            Assert.All(flushed, paths => Assert.Equal(isFlushed, HasSegmentOf("__consumer_offsets", paths)));
+        });
+    }
+
+    [Theory]
+    [MemberData(nameof(Policies))]
+    public void The_outcome_of_a_transaction_is_flushed(string policy, bool isFlushed)
+    {
+        _node.Create("t", ("flush.policy", policy));
+        var end = _node.Begin("t", "x");
+
+        Assert.Equal(isFlushed, Flushes("__transaction_state", () => end(true)));
+    }
+
+    [Theory]
+    [MemberData(nameof(Policies))]
+    public void A_share_acknowledgement_is_flushed(string policy, bool isFlushed)
+    {
+        var worker = AcquireRecord(policy);
+
+        Assert.Equal(isFlushed, Flushes("__share_group_state", () => worker.Send(AcknowledgeType.Accept, 0)));
+    }
+
+    [Theory]
+    [MemberData(nameof(Policies))]
+    public void An_automatic_dead_letter_topic_inherits_the_flush_policy(string policy, bool isFlushed)
+    {
+        _node.Configure(ConfigResource.GroupType, Worker.Group, ("errors.deadletterqueue.topic.name", "dlq.jobs"));
+        AcquireRecord(policy).Send(AcknowledgeType.Reject, 0);
+        _node.Wait(5);
+
+        var request = new DescribeConfigsRequest
+        {
+            Resources =
+            [
+                new()
+                {
+                    ResourceType = ConfigResource.TopicType,
+                    ResourceName = "dlq.jobs",
+                    ConfigurationKeys = ["flush.policy"],
+                },
+            ],
+        };
+        Assert.Equal(isFlushed, _node.Call(request, version: 4).Results[0].Configs[0].Value == "group");
+    }
+
+    [Theory]
+    [MemberData(nameof(Policies))]
+    public void An_exchange_flushes_its_progress_for_a_durable_target(string policy, bool isFlushed)
+    {
+        _node.Create("target", ("flush.policy", policy));
+        _node.Create("router", ("exchange.type", "fanout"), ("exchange.bindings", "target"));
+        _node.Wait(2);
+
+        Assert.Equal(isFlushed, Flushes("router", () =>
+            {
+                _node.Produce("router", new TextRecord("k", "x"));
+                _node.Wait(1);
+            }));
+        Assert.Single(_node.Read("target"));
+    }
+
+    [Fact]
+    public void Nothing_is_flushed_after_the_last_durable_topic_is_reconfigured()
+    {
+        _node.Begin("unrelated", "first")(true);
+        _node.Configure(ConfigResource.TopicType, "unrelated", ("flush.policy", "async"));
+        _node.Wait(2);
+
+        Assert.False(Flushes("__transaction_state", () => _node.Begin("unrelated", "second")(true)));
+    }
+
+    private static bool HasSegmentOf(string topic, List<string> paths) =>
+        paths.Exists(path => path.Contains($"/{topic}-", StringComparison.Ordinal) && path.EndsWith(".log", StringComparison.Ordinal));
+
+    private Worker AcquireRecord(string policy)
+    {
+        _node.Create(Worker.Topic, ("flush.policy", policy));
+        _node.Configure(ConfigResource.GroupType, Worker.Group, ("share.auto.offset.reset", "earliest"));
+        _node.Produce(Worker.Topic, new TextRecord("k", "x"));
+        var worker = new Worker(_node);
+        Assert.Equal(["x#1"], worker.Fetch());
+        return worker;
+    }
+
+    private bool Flushes(string topic, Action action)
+    {
+        List<string> paths = [];
+        _node.Broker.Machine.Disk.Faults.Flushing = paths.Add;
+        action();
+        return HasSegmentOf(topic, paths);
+    }
+}
