@@ -17,7 +17,7 @@ internal sealed record RunnerOptions(
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-limits, transactions, durability, "
-        + "cluster, reassignments, unreplicated, network, journal, gateway, tiering, backup or quorum";
+        + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
 
     private const int DefaultSeedCount = 2_000;
 
@@ -29,6 +29,7 @@ internal sealed record RunnerOptions(
         ("groups", 5),
         ("transactions", 5),
         ("durability", 10),
+        ("power", 20),
         ("consumers", 20),
         ("queues", 20),
         ("exchanges", 20),

@@ -38,6 +38,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
         new("gateway", (seed, _, keepTrace) => GatewayScenario.Run(seed, keepTrace), []),
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
+        new("power", PowerFailureScenario.Run, [.. PowerFailureScenario.Bugs]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
