@@ -14,9 +14,9 @@ internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, Time
     public static Options? TryParse(string[] args)
     {
         // Without names, the sample would repeat what the others do, and the crowd would take too long.
-        // The README says why the gateway is left out.
+        // The README says why the gateway and the loop devices are left out.
         var options = new Options(
-            [.. Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway))],
+            [.. Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway or LoopDevices))],
             Random.Shared.Next(1_000_000),
             null,
             false

@@ -25,7 +25,7 @@ do
 {
     foreach (var scenario in options.Scenarios)
     {
-        if (!Network.IsIsolated && (scenario.NeedsNetwork || scenario.NeedsSmallDisks))
+        if (!Network.IsIsolated && (scenario.NeedsNetwork || scenario.Storage != DiskKind.Host))
         {
             report.Skip(scenario, "it needs network and mount namespaces; run it as root");
             continue;
@@ -42,7 +42,7 @@ do
         // The files of a secured scenario have a key that Kafka does not know, and Kafka has neither AMQP nor code for S3.
         foreach (
             var product in products.Where(product =>
-                product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered or Gateway)
+                product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered or Gateway or LoopDevices)
             )
         )
         {

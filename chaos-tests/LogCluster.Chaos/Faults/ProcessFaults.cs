@@ -20,6 +20,17 @@ internal static class ProcessFaults
     public static Fault PowerLossOfAll(Cluster cluster, Random random) =>
         EndAll("power loss", cluster, random, () => Task.WhenAll(cluster.Nodes.Select(LosePowerAsync)));
 
+    /// <summary>Shuts down the file systems of all nodes while the nodes are frozen. The scenario must use loop devices.</summary>
+    public static Fault PowerLossOfLoopDisks(Cluster cluster, Random random) => EndAll("power loss", cluster, random, async () =>
+        {
+            foreach (var node in cluster.Nodes)
+                node.Pause();
+            await Task.WhenAll(cluster.LoopDisks.Select(disk => disk.CutPowerAsync()));
+            await Task.WhenAll(cluster.Nodes.Select(node => node.KillAsync()));
+            foreach (var disk in cluster.LoopDisks)
+                await disk.RestorePowerAsync();
+        });
+
     public static Fault PowerLoss(Node node, TimeSpan downFor) =>
         new("power loss", $"{node}", downFor, () => LosePowerAsync(node), node.StartAsync);
 

@@ -40,6 +40,7 @@ internal sealed class Cluster : IAsyncDisposable
     private readonly string _directory;
     private readonly List<Node> _nodes = [];
     private readonly List<SmallDisk> _disks = [];
+    private readonly List<LoopDisk> _loopDisks = [];
 
     private Cluster(Network network, string directory) => (Network, _directory) = (network, directory);
 
@@ -53,6 +54,9 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>The second log directory of each node, on a disk of its own; empty if the scenario needs none.</summary>
     public IReadOnlyList<SmallDisk> Disks => _disks;
 
+    /// <summary>The file system of each node's log directory; empty unless the scenario uses loop devices.</summary>
+    public IReadOnlyList<LoopDisk> LoopDisks => _loopDisks;
+
     /// <summary>Null if the scenario needs none. It belongs to the trial.</summary>
     public MinioProcess? Bucket { get; set; }
 
@@ -62,7 +66,7 @@ internal sealed class Cluster : IAsyncDisposable
         Product product,
         Network network,
         string directory,
-        bool hasSmallDisks,
+        DiskKind disks,
         bool isSecured,
         string[] settings,
         HistoryWriter history
@@ -89,11 +93,13 @@ internal sealed class Cluster : IAsyncDisposable
             ];
             foreach (var id in ids)
             {
-                if (hasSmallDisks)
+                if (disks == DiskKind.Small)
                     cluster._disks.Add(await SmallDisk.CreateAsync());
+                if (disks == DiskKind.Loop)
+                    await cluster.AddLoopDiskAsync(id);
                 string[] own = [.. all, .. files?.SettingsOf(id, SecurityKeys) ?? []];
                 cluster._nodes.Add(
-                    new Node(id, product, cluster.DirectoryOf(id), hasSmallDisks ? cluster._disks[^1].Path : null, own, history)
+                    new Node(id, product, cluster.DirectoryOf(id), disks == DiskKind.Small ? cluster._disks[^1].Path : null, own, history)
                 );
             }
 
@@ -110,6 +116,12 @@ internal sealed class Cluster : IAsyncDisposable
             await cluster.DisposeAsync();
             throw;
         }
+    }
+
+    private Task AddLoopDiskAsync(int id)
+    {
+        _loopDisks.Add(new LoopDisk(Path.Combine(DirectoryOf(id), "data")));
+        return _loopDisks[^1].FormatAsync(id % 2 == 0 ? "xfs" : "ext4");
     }
 
     private async Task LogInAsync(SecurityFiles files)
@@ -205,7 +217,20 @@ internal sealed class Cluster : IAsyncDisposable
         StockClient.UseLogin(Bootstrap, new Dictionary<string, string>());
         foreach (var node in _nodes)
             await node.DisposeAsync();
-        foreach (var disk in _disks)
+        foreach (var disk in _disks.Concat<IAsyncDisposable>(_loopDisks))
             await disk.DisposeAsync();
     }
+}
+
+/// <summary>Where the nodes store their logs.</summary>
+internal enum DiskKind
+{
+    /// <summary>In directories on the host's file system.</summary>
+    Host,
+
+    /// <summary>Each node also has a small disk, which a fault can fill.</summary>
+    Small,
+
+    /// <summary>Each node has a <see cref="LoopDisk"/>.</summary>
+    Loop,
 }

@@ -8,7 +8,7 @@ internal sealed class Disks : Scenario
 {
     public override string Summary => "The disk of a node is full, stalls, becomes read-only or fails, while others are sound.";
 
-    public override bool NeedsSmallDisks => true;
+    public override DiskKind Storage => DiskKind.Small;
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {

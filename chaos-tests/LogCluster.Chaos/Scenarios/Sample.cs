@@ -11,7 +11,7 @@ internal sealed class Sample : Scenario
 
     public override bool NeedsNetwork => true;
 
-    public override bool NeedsSmallDisks => true;
+    public override DiskKind Storage => DiskKind.Small;
 
     public override TimeSpan SilenceMax => Others.Max(other => other.SilenceMax);
 

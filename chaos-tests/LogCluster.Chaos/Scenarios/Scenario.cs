@@ -14,6 +14,7 @@ internal abstract class Scenario
         new Disks(),
         new PowerLosses(),
         new JournaledPowerLosses(),
+        new LoopDevices(),
         new DamagedFiles(),
         new Clocks(),
         new Changes(),
@@ -44,8 +45,7 @@ internal abstract class Scenario
 
     public virtual bool NeedsNetwork => false;
 
-    /// <summary>Each node has a small disk of its own, which a fault can fill.</summary>
-    public virtual bool NeedsSmallDisks => false;
+    public virtual DiskKind Storage => DiskKind.Host;
 
     /// <summary>The nodes share a bucket of MinIO, and the main topics are tiered.</summary>
     public virtual bool NeedsBucket => false;
@@ -58,6 +58,9 @@ internal abstract class Scenario
 
     /// <summary>The time between a recovery and the next fault.</summary>
     public virtual TimeSpan Calm(Random random) => random.Seconds(1, 2);
+
+    /// <summary>Runs after the Kafka clients have started, and before the first fault.</summary>
+    public virtual Task PrepareAsync(Cluster cluster) => Task.CompletedTask;
 
     /// <summary>The next fault is chosen when all replicas are in sync, and injected at once.</summary>
     public abstract IEnumerable<Fault> Plan(Cluster cluster, Random random);

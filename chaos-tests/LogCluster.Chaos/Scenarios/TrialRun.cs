@@ -37,7 +37,7 @@ internal static class TrialRun
                 product,
                 network,
                 directory,
-                scenario.NeedsSmallDisks,
+                scenario.Storage,
                 scenario.IsSecured,
                 [.. scenario.BaseSettings, .. scenario.Settings, .. ofBucket],
                 history
@@ -79,6 +79,7 @@ internal static class TrialRun
         await using var workload = await Workload.StartAsync(cluster, bootstrap, history);
         await using var queue = product is OwnProduct ? await QueueClients.StartAsync(bootstrap) : null;
         await using var exchange = product is OwnProduct ? await ExchangeClient.StartAsync(bootstrap, history) : null;
+        await scenario.PrepareAsync(cluster);
         await InjectAsync(scenario, cluster, random, history);
         await Task.WhenAll(
             workload.StopAsync(1.2 * scenario.SilenceMax),
