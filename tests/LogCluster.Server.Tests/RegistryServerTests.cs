@@ -12,7 +12,19 @@ public sealed class RegistryServerTests : IHttpLogin
 {
     public bool HasUsers => true;
 
-    Task<bool> IHttpLogin.AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) => Task.FromResult(true);
+    Task<LoginOutcome> IHttpLogin.AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+        Task.FromResult(user == "throttled" ? LoginOutcome.Withheld : LoginOutcome.Admitted);
+
+    [Fact]
+    public async Task A_throttled_login_is_told_to_retry()
+    {
+        await using var server = Serve(_ => Task.FromResult(new RegistryReply(200, default)));
+        using var client = ClientOf("throttled", await server.StartAsync());
+        using var response = await client.GetAsync("subjects");
+        Assert.Equal(HttpStatusCode.TooManyRequests, response.StatusCode);
+        Assert.NotNull(response.Headers.RetryAfter);
+        Assert.Empty(response.Headers.WwwAuthenticate);
+    }
 
     [Fact]
     public async Task A_user_that_does_not_read_gets_no_more_large_replies_while_others_do()

@@ -17,6 +17,7 @@ public static class HttpCaller
 {
     private const string Scheme = "Basic ";
     private const string OwnRealm = "LogCluster";
+    private const string RetryAfterSeconds = "5";
 
     public static Caller Of(HttpContext context) => new(context.Features.Get<Principal>() ?? Principal.Anonymous, PeerOf(context).Host);
 
@@ -30,20 +31,22 @@ public static class HttpCaller
         response.Headers.WWWAuthenticate = $"Basic realm=\"{realm}\", charset=\"UTF-8\"";
     }
 
-    /// <summary>Makes this user the caller for the rest of the request. False if the password is wrong.</summary>
-    public static async Task<bool> LogInAsync(HttpContext context, string user, string password)
+    /// <summary>Checks a password. If it is accepted, the user is the caller for the rest of the request.</summary>
+    public static async Task<LoginOutcome> LogInAsync(HttpContext context, string user, string password)
     {
         var login = context.Features.GetRequiredFeature<IHttpLogin>();
-        var isAccepted = await login.AcceptsAsync(PeerOf(context), user, password, context.RequestAborted);
+        var outcome = await login.AuthenticateAsync(PeerOf(context), user, password, context.RequestAborted);
         // A feature of the request hides that of the connection, and ends with the request.
-        if (isAccepted)
+        if (outcome == LoginOutcome.Admitted)
             context.Features.Set(Principal.User(user));
-        return isAccepted;
+        else if (outcome == LoginOutcome.Withheld)
+            context.Response.Headers.RetryAfter = RetryAfterSeconds;
+        return outcome;
     }
 
     /// <summary>
-    /// Middleware for Basic logins (RFC 7617); a wrong one gets status 401. A server without users ignores the header, which is then meant
-    /// for a proxy.
+    /// Middleware for Basic logins (RFC 7617); a wrong password gets status 401, and a throttled attempt 429. A server without users
+    /// ignores the header, which is then meant for a proxy.
     /// </summary>
     public static Task UseBasicLoginAsync(HttpContext context, RequestDelegate next) => UseBasicLoginAsync(context, next, OwnRealm);
 
@@ -56,10 +59,13 @@ public static class HttpCaller
         {
             var encoded = header[Scheme.Length..];
             var parts = Base64.IsValid(encoded) ? Encoding.UTF8.GetString(Convert.FromBase64String(encoded)).Split(':', 2) : [];
-            var isAccepted = parts is [var user, var password] && await LogInAsync(context, user, password);
-            if (!isAccepted)
+            var outcome = parts is [var user, var password] ? await LogInAsync(context, user, password) : LoginOutcome.Refused;
+            if (outcome != LoginOutcome.Admitted)
             {
-                Challenge(context.Response, realm);
+                if (outcome == LoginOutcome.Withheld)
+                    context.Response.StatusCode = StatusCodes.Status429TooManyRequests;
+                else
+                    Challenge(context.Response, realm);
                 return;
             }
         }
@@ -74,6 +80,6 @@ public interface IHttpLogin
     /// <summary>False if there is no user that could log in.</summary>
     bool HasUsers { get; }
 
-    /// <param name="aborted">Ends the wait for the check with false.</param>
-    Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted);
+    /// <param name="aborted">Ends the wait for the check with a refusal.</param>
+    Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted);
 }

@@ -4,6 +4,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Rules;
+using LogCluster.Security.Sasl;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
@@ -48,6 +49,8 @@ public sealed class RegistryServer(
             await HttpCaller.UseBasicLoginAsync(context, async _ =>
                 (user, reply) = (HttpCaller.Of(context).Principal, RefusalOf(context) ?? await ServeAsync(context))
             );
+            if (context.Response.StatusCode == StatusCodes.Status429TooManyRequests)
+                reply = RegistryReply.Failure(RegistryError.TooManyCalls, AuthenticationThrottle.RetryAdvice);
             if (reply.Status == StatusCodes.Status401Unauthorized)
                 HttpCaller.Challenge(context.Response);
             var (share, sizeBytes) = (_replies.ShareOf(user), reply.Body.Length);

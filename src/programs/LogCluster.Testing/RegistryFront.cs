@@ -34,8 +34,8 @@ internal sealed class RegistryFront : IHttpLogin, IAsyncDisposable
     /// <summary>Returns the URL.</summary>
     public async Task<string> StartAsync() => $"http://127.0.0.1:{await _server.StartAsync()}";
 
-    public Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
-        Task.FromResult(_options.Users.Contains(new(user, password)));
+    public Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+        Task.FromResult(_options.Users.Contains(new(user, password)) ? LoginOutcome.Admitted : LoginOutcome.Refused);
 
     public ValueTask DisposeAsync() => _server.DisposeAsync();
 }

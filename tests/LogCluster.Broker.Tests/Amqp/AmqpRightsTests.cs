@@ -21,6 +21,18 @@ public sealed class AmqpRightsTests : IDisposable
     public void Wrong_credentials_are_refused(string user, string password) =>
         _broker.Run(async () => Assert.Equal(403, await _broker.OpenAmqpAsync(new(user, password)).RefusalAsync()));
 
+    [Theory]
+    [InlineData("p")]
+    [InlineData("wrong")]
+    public void A_throttled_login_gets_a_retriable_close_whatever_its_password(string password) =>
+        _broker.Run(async () =>
+        {
+            var guesses = Enumerable.Range(0, 40).Select(_ => _broker.OpenAmqpAsync(new("shop", "old")).RefusalAsync()).ToList();
+            await Task.WhenAny(guesses);
+            Assert.Equal(320, await _broker.OpenAmqpAsync(new("shop", password)).RefusalAsync());
+            Assert.Equal([320, 403], (await Task.WhenAll(guesses)).Distinct().Order());
+        });
+
     [Fact]
     public void A_message_names_no_other_user() =>
         Run(

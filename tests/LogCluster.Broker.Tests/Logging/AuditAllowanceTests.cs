@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Networking;
 using LogCluster.Node.Authentication;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Logging;
@@ -35,8 +36,8 @@ public sealed class AuditAllowanceTests
             node.ReportRefusal("SSL", new($"10.0.0.{i % 250}", i), $"The certificate CN={i} is not trusted.");
         var guesses = Enumerable.Range(0, 2_000).Select(i => LogInAsync("10.0.0.1", $"{i}")).ToList();
         await Wait.UntilAsync(() => guesses.Count(guess => !guess.IsCompleted) == 10);
-        Assert.False(await LogInAsync("10.0.0.1", "right"));
-        Assert.True(await LogInAsync("10.0.0.2", "right"));
+        Assert.Equal(LoginOutcome.Withheld, await LogInAsync("10.0.0.1", "right"));
+        Assert.Equal(LoginOutcome.Admitted, await LogInAsync("10.0.0.2", "right"));
         _time.Advance(TimeSpan.FromSeconds(5));
         await Task.WhenAll(guesses);
         _time.Advance(TimeSpan.FromMinutes(1));
@@ -44,7 +45,7 @@ public sealed class AuditAllowanceTests
         AssertLogged("1999 more refused logins of User:admin");
         Assert.InRange(_log.Count, 1_000, 1_200);
 
-        Task<bool> LogInAsync(string host, string password) => node.LogInOverHttpAsync(new(host, 7), "admin", password, default);
+        Task<LoginOutcome> LogInAsync(string host, string password) => node.LogInOverHttpAsync(new(host, 7), "admin", password, default);
     }
 
     [Fact]

@@ -28,6 +28,22 @@ public sealed class AuthenticationThrottleTests
     }
 
     [Fact]
+    public async Task A_name_that_has_authenticated_from_an_address_is_exempt_there_until_it_fails()
+    {
+        var throttle = new AuthenticationThrottle(new FakeTimeProvider());
+        Assert.True(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
+        Assert.True(await throttle.TryWaitAsync("10.0.0.2", "admin", isWrong: false));
+        for (var i = 0; i < 100; i++)
+            _ = throttle.TryWaitAsync("10.0.0.1", $"stranger-{i}", isWrong: true);
+
+        Assert.True(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
+        Assert.False(await throttle.TryWaitAsync("10.0.0.1", "admin", isWrong: false));
+        Assert.False(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: true));
+        for (var i = 0; i < 2; i++)
+            Assert.False(await throttle.TryWaitAsync("10.0.0.1", "shop", isWrong: false));
+    }
+
+    [Fact]
     public async Task A_right_password_pays_off_no_debt()
     {
         var throttle = new AuthenticationThrottle(new FakeTimeProvider());

@@ -13,9 +13,11 @@ internal sealed class AmqpProtocol(AmqpContext node, Func<Task<QueueFrontend?>> 
 {
     public Framing Framing { get; } = new AmqpFraming();
 
-    /// <summary>A protocol header, right or wrong, and connection.start-ok.</summary>
+    /// <summary>Allows any protocol header and connection.start-ok. A throttled client also sends tune-ok and open.</summary>
     public bool PrecedesLogin(PooledBuffer frame) =>
-        frame.Span is [not (byte)FrameType.Body, _, _, _, _, _, _, _] or [(byte)FrameType.Method, 0, 0, _, _, _, _, 0, 10, 0, 11, ..];
+        frame.Span
+            is [not (byte)FrameType.Body, _, _, _, _, _, _, _]
+                or [(byte)FrameType.Method, 0, 0, _, _, _, _, 0, 10, 0, 11 or 31 or 40, ..];
 
     public IFrameSession Open(Connection connection) => new Receiver(connection, node, RequireFrontendAsync);
 

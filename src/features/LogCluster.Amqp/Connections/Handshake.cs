@@ -43,6 +43,12 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     /// <summary><see cref="MethodId.None"/> stands for the protocol header.</summary>
     private MethodId _expected;
 
+    /// <summary>
+    /// Whether authentication was throttled. The handshake then continues unauthenticated and fails at connection.open, because clients
+    /// report any close before connection.tune as a wrong password and stop retrying.
+    /// </summary>
+    private bool _isThrottled;
+
     private bool HasCertificate => !connection.NeedsLogin && connection.Caller.Principal != Principal.Anonymous;
 
     public static string UserOf(Caller caller) => caller.Principal == Principal.Anonymous ? Guest : caller.Principal.Name;
@@ -62,7 +68,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
         {
             await SendAsync(buffer => FrameWriter.Close(buffer, channel: 0, e));
             // A refused login has its own line in the log.
-            throw e.Code == ReplyCode.AccessRefused ? new IOException(e.Message) : new InvalidFrameException(e.ReplyText);
+            throw _isThrottled || e.Code == ReplyCode.AccessRefused ? new IOException(e.Message) : new InvalidFrameException(e.ReplyText);
         }
     }
 
@@ -153,6 +159,11 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
                 _expected = MethodId.ConnectionOpen;
                 return null;
             default:
+                if (_isThrottled)
+                    throw new AmqpException(ReplyCode.ConnectionForced, AuthenticationThrottle.RetryAdvice) { Method = method.Id };
+                // The user may have been deleted since connection.start-ok.
+                if (connection.NeedsLogin)
+                    throw new InvalidFrameException("The client is no longer authenticated.");
                 var name = ((ClientMethod.OpenConnection)method).VirtualHost;
                 await RequireRightsAsync(name);
                 return node.Config.AmqpVirtualHosts.Contains(name, StringComparer.Ordinal)
@@ -184,8 +195,9 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
         var outcome = credentials is var (user, secret) ? await connection.LogInAsync(user, secret) : LoginOutcome.NotRequired;
         if (outcome == LoginOutcome.Admitted || (outcome == LoginOutcome.NotRequired && credentials == (Guest, Guest)))
             return UserOf(connection.Caller);
-        if (outcome == LoginOutcome.Withheld)
-            throw new IOException(AuthenticationThrottle.Refusal);
+        _isThrottled = outcome == LoginOutcome.Withheld;
+        if (_isThrottled)
+            return "";
         if (outcome == LoginOutcome.NotRequired)
         {
             var reason = credentials is null

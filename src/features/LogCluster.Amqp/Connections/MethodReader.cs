@@ -3,6 +3,7 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Networking;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Connections;
 
@@ -84,7 +85,9 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         if (method is ClientMethod.UpdateSecret update)
         {
             var outcome = await session.Connection.LogInAsync(session.Terms.User, Encoding.UTF8.GetString(update.Secret));
-            if (outcome is LoginOutcome.Refused or LoginOutcome.Withheld)
+            if (outcome == LoginOutcome.Withheld)
+                throw new AmqpException(ReplyCode.ConnectionForced, AuthenticationThrottle.RetryAdvice) { Method = method.Id };
+            if (outcome == LoginOutcome.Refused)
                 throw new AmqpException(ReplyCode.NotAllowed, "the new secret is refused") { Method = method.Id };
         }
 

@@ -11,14 +11,19 @@ namespace LogCluster.Security.Sasl;
 /// Each address has a leaky bucket: a wrong password adds to its debt, and time pays that off. The outcome of a login waits for the debt
 /// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be an answer.
 /// Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
+/// A name that has authenticated from the address, and has not failed there since, is exempt.
 /// </remarks>
 public sealed class AuthenticationThrottle(TimeProvider time)
 {
     /// <summary>The reason, for the log, of a login that gets no outcome.</summary>
     public const string Refusal = "Its address has sent too many wrong passwords.";
 
+    /// <summary>The message for a throttled client, which is the same for correct and wrong passwords.</summary>
+    public const string RetryAdvice = "Too many failed authentication attempts from this address. Retry later.";
+
     private const int NamesMax = 16;
     private const int AddressesMax = 10_000;
+    private const int ExemptionsMax = 50_000;
 
     private static readonly TimeSpan Cost = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Burst = 10 * Cost;
@@ -28,12 +33,13 @@ public sealed class AuthenticationThrottle(TimeProvider time)
 
     private readonly long _startedAt = time.GetTimestamp();
     private readonly Dictionary<string, Debt> _debts = new(StringComparer.Ordinal);
+    private readonly HashSet<(string Network, string User)> _exempt = [];
 
     /// <summary>Counts a login, and waits until its client may learn the outcome. False if it must never learn it.</summary>
     /// <param name="user">The name that the client gave, whether it exists or not.</param>
     public async Task<bool> TryWaitAsync(string host, string user, bool isWrong)
     {
-        var delay = Charge(NetworkOf(host), StringComparer.Ordinal.GetHashCode(user), isWrong);
+        var delay = Record(NetworkOf(host), user, isWrong);
         if (delay > DelayMax)
             return false;
         if (delay > TimeSpan.Zero)
@@ -41,29 +47,46 @@ public sealed class AuthenticationThrottle(TimeProvider time)
         return true;
     }
 
-    private TimeSpan Charge(string network, int name, bool isWrong)
+    /// <summary>Records an attempt and returns its delay.</summary>
+    private TimeSpan Record(string network, string user, bool isWrong)
     {
         lock (_debts)
         {
-            var now = time.GetElapsedTime(_startedAt);
-            if (!_debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
-            {
-                if (!isWrong)
-                    return TimeSpan.Zero;
-                // A guesser with so many addresses gains little by this, and a bucket for all the rest would slow everybody.
-                if (_debts.Count == AddressesMax)
-                    _debts.Clear();
-                _debts[network] = debt = new Debt { PaidAt = now };
-            }
-
-            var isSuspect = debt.Names.Count == NamesMax || debt.Names.Contains(name);
-            var delay = isSuspect ? debt.PaidAt + Cost - Burst - now : TimeSpan.Zero;
-            if (isWrong && !isSuspect)
-                debt.Names.Add(name);
-            if (isWrong && delay <= DelayMax)
-                debt.PaidAt += Cost;
+            var wasExempt = isWrong ? _exempt.Remove((network, user)) : _exempt.Contains((network, user));
+            if (wasExempt && !isWrong)
+                return TimeSpan.Zero;
+            var delay = Charge(network, StringComparer.Ordinal.GetHashCode(user), isWrong, wasExempt);
+            // A withheld success earns no exemption, or the next attempt would reveal it.
+            if (isWrong || delay > DelayMax)
+                return delay;
+            if (_exempt.Count == ExemptionsMax)
+                _exempt.Clear();
+            _exempt.Add((network, user));
             return delay;
         }
+    }
+
+    private TimeSpan Charge(string network, int name, bool isWrong, bool wasExempt)
+    {
+        var now = time.GetElapsedTime(_startedAt);
+        if (!_debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
+        {
+            if (!isWrong)
+                return TimeSpan.Zero;
+            // A guesser with so many addresses gains little by this, and a bucket for all the rest would slow everybody.
+            if (_debts.Count == AddressesMax)
+                _debts.Clear();
+            _debts[network] = debt = new Debt { PaidAt = now };
+        }
+
+        var isSuspect = debt.Names.Count == NamesMax || debt.Names.Contains(name);
+        var delay = isSuspect ? debt.PaidAt + Cost - Burst - now : TimeSpan.Zero;
+        if (isWrong && !isSuspect)
+            debt.Names.Add(name);
+        // A guess at an exempt name always counts, because the correct password would have been accepted.
+        if (isWrong && (wasExempt || delay <= DelayMax))
+            debt.PaidAt += Cost;
+        return delay;
     }
 
     /// <summary>With IPv6, a machine chooses the last 64 bits of its address freely.</summary>

@@ -95,30 +95,34 @@ public sealed class NodeAuthentication
             return new TlsServer(context, settings, settings.Prefixed(ClientAuthKey) ?? implied);
         });
 
-    /// <summary>Whether the user could log in with this password on some listener. A refusal is reported, and delayed.</summary>
-    /// <param name="aborted">Ends the wait for the check with false.</param>
-    public async Task<bool> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
+    /// <summary>Checks a password against the users of all listeners. A refusal is reported, and delayed.</summary>
+    /// <param name="aborted">Ends the wait for the check with a refusal.</param>
+    public async Task<LoginOutcome> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
     {
         var servers = _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>().ToList();
         var isRight = false;
         try
         {
             foreach (var sasl in servers.TakeWhile(_ => !isRight))
+            {
                 isRight = await LoginThreads.TakeTurnAsync(() => sasl.AcceptsAsync(user, password), aborted);
+                // A guess that has been checked must reach the throttle.
+                aborted = CancellationToken.None;
+            }
         }
         catch (OperationCanceledException)
         {
-            return false;
+            return LoginOutcome.Refused;
         }
 
         var mayLearn = await _guesses.TryWaitAsync(remote.Host, user, isWrong: !isRight);
         if (mayLearn && isRight)
-            return true;
+            return LoginOutcome.Admitted;
         var isKnown = servers.Exists(sasl => sasl.Knows(user));
         var reason = mayLearn ? SaslNames.WrongPassword(user, isKnown).Message : AuthenticationThrottle.Refusal;
         ReportRefusal(HttpListener, remote, reason, isKnown ? user : null);
         await Task.Delay(RefusalDelay, _time, CancellationToken.None);
-        return false;
+        return mayLearn ? LoginOutcome.Refused : LoginOutcome.Withheld;
     }
 
     /// <summary>Whether the configuration of some listener names this user for PLAIN.</summary>

@@ -24,6 +24,6 @@ internal sealed class NodeLogin(NodeAuthentication node) : IHttpLogin
                 : null
         );
 
-    public Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+    public Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
         node.LogInOverHttpAsync(peer, user, password, aborted);
 }

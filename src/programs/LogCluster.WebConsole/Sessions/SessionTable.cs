@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Http;
+using LogCluster.Networking;
 using LogCluster.Security;
+using LogCluster.Security.Sasl;
 
 namespace LogCluster.WebConsole.Sessions;
 
@@ -55,8 +57,10 @@ internal sealed class SessionTable : IDisposable
         if (Access.Kind is LoginKind.None or LoginKind.OpenId)
             throw new RefusedException(StatusCodes.Status400BadRequest, "This console takes no passwords.");
         var isToken = Access.Kind == LoginKind.Token;
-        var isAccepted = await HttpCaller.LogInAsync(context, isToken ? "" : user, password);
-        if (!isAccepted)
+        var outcome = await HttpCaller.LogInAsync(context, isToken ? "" : user, password);
+        if (outcome == LoginOutcome.Withheld)
+            throw new RefusedException(StatusCodes.Status429TooManyRequests, AuthenticationThrottle.RetryAdvice);
+        if (outcome != LoginOutcome.Admitted)
             throw new RefusedException(
                 StatusCodes.Status401Unauthorized,
                 isToken ? "The token is wrong." : "The user is unknown, or the password is wrong."

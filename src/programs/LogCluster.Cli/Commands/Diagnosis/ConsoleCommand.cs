@@ -72,8 +72,12 @@ internal static class ConsoleCommand
 
         public bool HasUsers => true;
 
-        public Task<bool> AcceptsAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
-            Task.FromResult(CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(password), Encoding.UTF8.GetBytes(Token)));
+        public Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>
+            Task.FromResult(
+                CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(password), Encoding.UTF8.GetBytes(Token))
+                    ? LoginOutcome.Admitted
+                    : LoginOutcome.Refused
+            );
 
         public Task<ClusterAccess> OpenAsync(Caller caller, string password) => Task.FromResult(access);
 
