@@ -116,6 +116,8 @@ public sealed class HttpServer : IAsyncDisposable
     {
         listener.Protocols = HttpProtocols.Http1;
         listener.Use(next => connection => _connections.ServeAsync(connection, next));
+        if (_endpoint.ProxySources.Count > 0)
+            listener.Use(next => connection => ProxiedConnections.ServeAsync(connection, _endpoint.ProxySources, next));
         if (_endpoint.Tls is { } tls)
             listener.Use(next => connection => tls.ServeAsync(connection, next));
     }
@@ -145,7 +147,11 @@ public sealed class HttpServer : IAsyncDisposable
 /// <summary>Where an <see cref="HttpServer"/> listens, and how it learns who calls.</summary>
 /// <param name="Address">An empty host stands for all addresses of the machine, and port 0 for a free one.</param>
 /// <param name="Tls">Null for plain HTTP.</param>
-public sealed record HttpEndpoint(PeerAddress Address, IHttpLogin Login, HttpsConnections? Tls = null);
+public sealed record HttpEndpoint(PeerAddress Address, IHttpLogin Login, HttpsConnections? Tls = null)
+{
+    /// <summary>The load balancers whose connections may begin with a PROXY header.</summary>
+    public IReadOnlyList<IPNetwork> ProxySources { get; init; } = [];
+}
 
 /// <summary>The limits of an <see cref="HttpServer"/>. Those for bytes apply to each request.</summary>
 public sealed record HttpLimits(int ConnectionsMax, int HeaderBytesMax, int BodyBytesMax)

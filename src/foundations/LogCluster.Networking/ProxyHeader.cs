@@ -14,7 +14,9 @@ public static class ProxyHeader
     /// <summary>Leaves room for the extensions that clouds add to version 2.</summary>
     public const int BytesMax = 4_096;
 
-    private const int PrefixBytes = 4;
+    /// <summary>The number of bytes that <see cref="Begins"/> requires.</summary>
+    public const int PrefixBytes = 4;
+
     private const int LineBytesMax = 107;
 
     /// <summary>The signature of version 2, a command, a family of addresses, and the length of the rest.</summary>

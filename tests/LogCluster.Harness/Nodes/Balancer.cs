@@ -13,11 +13,9 @@ public sealed class Balancer : IDisposable
 
     /// <summary>Completes when it listens. The nodes need not run yet.</summary>
     /// <param name="source">The address from which it connects to them.</param>
-    public static async Task<Balancer> StartAsync(string address, string source, IEnumerable<string> nodes)
-    {
-        var balancer = new Balancer();
-        await File.WriteAllLinesAsync(
-            balancer._file,
+    public static Task<Balancer> StartAsync(string address, string source, IEnumerable<string> nodes) =>
+        StartAsync(
+            address,
             [
                 "global",
                 "maxconn 400",
@@ -35,6 +33,12 @@ public sealed class Balancer : IDisposable
                 .. nodes.Select((node, index) => $"server node{index} {node} send-proxy-v2"),
             ]
         );
+
+    /// <summary>Starts HAProxy with these configuration lines, and completes when it listens on the address.</summary>
+    public static async Task<Balancer> StartAsync(string address, IEnumerable<string> configuration)
+    {
+        var balancer = new Balancer();
+        await File.WriteAllLinesAsync(balancer._file, configuration);
         var process = balancer._process = new NodeProcess(["/usr/sbin/haproxy", "-db", "-f", balancer._file]);
         await Wait.RetryAsync(ConnectAsync, e => e is SocketException && !process.HasEnded, Wait.Patience);
         return balancer;

@@ -72,6 +72,27 @@ public sealed class BrokerCluster : IBrokers
         return await StartAsync(cluster, count: 3);
     }
 
+    /// <summary>Starts three nodes behind the documented HAProxy configuration, with only its addresses replaced.</summary>
+    public static async Task<BrokerCluster> StartBehindExampleBalancerAsync()
+    {
+        var address = $"127.0.0.1:{Ports.Free()}";
+        string[] gateways = [.. Enumerable.Range(0, 3).Select(_ => $"127.0.0.1:{Ports.Free()}")];
+        int[] httpPorts = [.. gateways.Select(_ => Ports.Free())];
+        var text = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/examples/haproxy.cfg"));
+        text = text.Replace("bind :9094", $"bind {address}\nsource {BalancerSource}", StringComparison.Ordinal);
+        foreach (var (index, gateway) in gateways.Index())
+            text = text.Replace($"node{index + 1}:9094 port 9464", $"{gateway} port {httpPorts[index]}", StringComparison.Ordinal);
+        var cluster = new BrokerCluster(
+            Executables.Server,
+            id => [$"logcluster.http.listener=127.0.0.1:{httpPorts[id - 1]}"],
+            Balancer.SettingsFor(BalancerSource)
+        )
+        {
+            _balancer = (await Balancer.StartAsync(address, [text]), address, gateways),
+        };
+        return await StartAsync(cluster, count: 3);
+    }
+
     /// <summary>Formats and starts three nodes with another release of <c>logcluster</c>.</summary>
     public static Task<BrokerCluster> StartReleaseAsync(string executable, Func<int, string[]> settingsOf, params string[] settings) =>
         StartAsync(new BrokerCluster(executable, settingsOf, settings), count: 3);

@@ -20,6 +20,9 @@ public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers?
 
     public bool Includes(string listener) => Listeners.Count > 0 && Listeners.Contains(listener, StringComparer.Ordinal);
 
+    /// <summary>Parses the networks of the trusted load balancers. Throws <see cref="BrokerConfigurationException"/>.</summary>
+    public static IReadOnlyList<IPNetwork> ProxySourcesOf(NodeConfig config) => [.. config.ProxyProtocolSources.Select(NetworkOf)];
+
     /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     internal static GatewaySettings From(NodeConfig config, NodeSettings node)
     {
@@ -31,7 +34,7 @@ public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers?
         if (gateways.Count > 0 && node.Self.Value == BrokerId)
             throw new BrokerConfigurationException($"node.id is {BrokerId}, which {ListenersKey} needs for the whole cluster.");
         var proxied = NamesOf(ProxiedKey, config.ProxyProtocolListeners, node);
-        var sources = config.ProxyProtocolSources.Select(NetworkOf).ToList();
+        var sources = ProxySourcesOf(config);
         if (proxied.Count > 0 != sources.Count > 0)
             throw new BrokerConfigurationException($"The PROXY protocol needs both {ProxiedKey} and {SourcesKey}.");
         return new(gateways, proxied.Count > 0 ? new(proxied, sources) : null);

@@ -64,7 +64,10 @@ internal sealed class HttpSide : IAsyncDisposable
         if (!IsSet(_config.HttpListener))
             return;
         _bridge = new PrometheusBridge(Metrics);
-        var endpoint = NodeLogin.EndpointOf(node.Authentication, HttpListenerAddress.Key, _config.HttpListener!);
+        var endpoint = NodeLogin.EndpointOf(node.Authentication, HttpListenerAddress.Key, _config.HttpListener!) with
+        {
+            ProxySources = GatewaySettings.ProxySourcesOf(_config),
+        };
         _server = new(endpoint, new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 0), PageJson.Default, _log.Loggers);
         new HttpPages(node, _bridge, _log.Recent).Map(_server, new([endpoint.Address.Host, .. _config.ConsoleHosts]));
         await _server.StartAsync();
