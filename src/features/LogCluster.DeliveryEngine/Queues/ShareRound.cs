@@ -83,12 +83,12 @@ public sealed class ShareRound : IOffsetWaiter
         // Unknown ids stay out, so a session cannot grow without end.
         if (id.Partition < 0 || !(id.Partition < _metadata.Current.FindTopic(id.TopicId)?.Partitions.Count))
             return;
-        if (_session.Partitions.Add(id))
+        if (_session.Add(id))
             queue?.Verify();
     }
 
     /// <summary>Removes partitions from the session.</summary>
-    public void Forget(IEnumerable<TopicIdPartition> ids) => _session.Partitions.ExceptWith(ids);
+    public void Forget(IEnumerable<TopicIdPartition> ids) => _session.Remove(ids);
 
     /// <summary>Accepts, releases or rejects records that the member holds. A round may acknowledge each partition once.</summary>
     public void Acknowledge(TopicIdPartition id, List<Acknowledgement> acknowledgements, bool mayRenew)
@@ -196,8 +196,9 @@ public sealed class ShareRound : IOffsetWaiter
         _watched.Clear();
         _lacksTokens = false;
         // Partitions take turns at being served first, so that a backlog in one does not starve the others.
-        var first = _session.Partitions.TakeWhile(id => _session.LastServedFirst is { } last && id.CompareTo(last) <= 0).Count();
-        foreach (var id in _session.Partitions.Skip(first).Concat(_session.Partitions.Take(first)))
+        var partitions = _session.Partitions;
+        var first = partitions.TakeWhile(id => _session.LastServedFirst is { } last && id.CompareTo(last) <= 0).Count();
+        foreach (var id in partitions.Skip(first).Concat(partitions.Take(first)))
         {
             var (error, queue) = Open(id);
             Acquisition? taken = null;

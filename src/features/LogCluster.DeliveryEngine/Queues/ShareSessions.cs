@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
@@ -12,7 +13,8 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
 /// The only way by which a client takes records from a queue and acknowledges them, whatever its protocol: it has a session (KIP-932), and
-/// each of its requests is a <see cref="ShareRound"/>. A session ends with its last request or its connection. Thread-safe.
+/// each of its requests is a <see cref="ShareRound"/>. A session is identified by group, member and principal, so any connection may use it.
+/// It ends with its final request, or with the connection that opened it. Thread-safe.
 /// </summary>
 public sealed class ShareSessions(RecordContext node, SharePartitionTable queues, MetadataCache metadata, LiveConfig config)
 {
@@ -24,7 +26,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
 
     private readonly int _sessionsMax = config.Current.GroupShareMaxShareSessions;
 
-    /// <summary>Held while a session opens or ends. The other requests of a session need no lock: they come one at a time.</summary>
+    /// <summary>Held while a session opens or ends.</summary>
     private readonly Lock _lock = new();
     private readonly ConcurrentDictionary<(string GroupId, string MemberId), ShareSession> _sessions = new();
     private readonly HashSet<Connection> _watched = [];
@@ -37,11 +39,12 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     /// Begins the next request of a session, or opens one. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,
     /// SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
     /// </summary>
-    public (ErrorCode Error, ShareRound? Round) Begin(in Client client, string? groupId, string? memberId, int epoch)
+    /// <param name="epoch">Null uses an existing session without checking or advancing its epoch.</param>
+    public (ErrorCode Error, ShareRound? Round) Begin(in Client client, string? groupId, string? memberId, int? epoch)
     {
         if (CheckAccess(client, groupId) is { } denial)
             return (denial.Code, null);
-        var (error, session) = Advance(groupId, memberId, epoch, client.Connection);
+        var (error, session) = Advance(groupId, memberId, epoch, client);
         return (error, session is null ? null : new ShareRound(node, this, metadata, client, session));
     }
 
@@ -50,29 +53,29 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
 
     internal QueueSettings SettingsOf(ShareSession session) => QueueSettings.Of(session.GroupId, config.Current, metadata.Current);
 
-    private (ErrorCode Error, ShareSession? Session) Advance(string? groupId, string? memberId, int epoch, Connection connection)
+    private (ErrorCode Error, ShareSession? Session) Advance(string? groupId, string? memberId, int? epoch, in Client client)
     {
         if (string.IsNullOrEmpty(groupId) || string.IsNullOrEmpty(memberId))
             return (ErrorCode.InvalidRequest, null);
-        var session = epoch == OpenEpoch ? TryOpen(groupId, memberId, connection) : _sessions.GetValueOrDefault((groupId, memberId));
-        if (session?.Connection != connection)
+        var session = epoch == OpenEpoch ? TryOpen(groupId, memberId, client) : _sessions.GetValueOrDefault((groupId, memberId));
+        if (session is null || session.Principal != client.Caller.Principal)
             return (epoch == OpenEpoch ? ErrorCode.ShareSessionLimitReached : ErrorCode.ShareSessionNotFound, null);
-        if (epoch != CloseEpoch && epoch != session.NextEpoch)
-            return (ErrorCode.InvalidShareSessionEpoch, null);
-        session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
-        return (ErrorCode.None, session);
+        if (epoch is null or OpenEpoch or CloseEpoch)
+            return (ErrorCode.None, session);
+        return session.TryAdvance(epoch.Value) ? (ErrorCode.None, session) : (ErrorCode.InvalidShareSessionEpoch, null);
     }
 
     /// <summary>Replaces the former session of the member. Null if the broker has too many sessions.</summary>
-    private ShareSession? TryOpen(string groupId, string memberId, Connection connection)
+    private ShareSession? TryOpen(string groupId, string memberId, in Client client)
     {
+        var connection = client.Connection;
         lock (_lock)
         {
             if (_sessions.TryGetValue((groupId, memberId), out var former))
                 former.IsEnded = true;
             else if (_sessions.Count >= _sessionsMax)
                 return null;
-            var session = _sessions[(groupId, memberId)] = new ShareSession(groupId, memberId, connection);
+            var session = _sessions[(groupId, memberId)] = new ShareSession(groupId, memberId, client.Caller.Principal, connection);
             if (_watched.Add(connection))
                 WatchAsync(connection).OnFailure(failure => queues.Report("of a share session", failure));
             return session;
@@ -137,15 +140,26 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         ];
 }
 
-/// <summary>The partitions that a member reads from this broker. Its connection runs one request of it at a time.</summary>
-internal sealed record ShareSession(string GroupId, string MemberId, Connection Connection)
+/// <summary>The partitions that a member reads from this broker. Requests on different connections may use it concurrently.</summary>
+/// <param name="Connection">The connection that opened the session.</param>
+internal sealed record ShareSession(string GroupId, string MemberId, Principal Principal, Connection Connection)
 {
-    public SortedSet<TopicIdPartition> Partitions { get; } = [];
+    private ImmutableSortedSet<TopicIdPartition> _partitions = [];
+    private int _nextEpoch = 1;
 
-    public int NextEpoch { get; set; }
+    public ImmutableSortedSet<TopicIdPartition> Partitions => _partitions;
 
     /// <summary>The first partition that gave records to the last fetch that got any. The next fetch begins after it.</summary>
     public TopicIdPartition? LastServedFirst { get; set; }
 
     public bool IsEnded { get; set; }
+
+    /// <summary>Consumes the epoch of a request. Returns false if the session expects another epoch.</summary>
+    public bool TryAdvance(int epoch) => Interlocked.CompareExchange(ref _nextEpoch, epoch == int.MaxValue ? 1 : epoch + 1, epoch) == epoch;
+
+    /// <summary>Adds a partition. Returns false if the session already contains it.</summary>
+    public bool Add(TopicIdPartition id) => ImmutableInterlocked.Update(ref _partitions, static (all, added) => all.Add(added), id);
+
+    public void Remove(IEnumerable<TopicIdPartition> ids) =>
+        ImmutableInterlocked.Update(ref _partitions, static (all, removed) => all.Except(removed), ids);
 }

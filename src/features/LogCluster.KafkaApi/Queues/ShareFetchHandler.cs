@@ -89,6 +89,9 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
 public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtocol protocol, AdvertisedListeners advertised)
     : ApiHandler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
 {
+    /// <summary>The epoch that a gateway sends for a session that another connection opened. Clients cannot use it.</summary>
+    internal const int UncheckedEpoch = int.MinValue;
+
     protected override Admission Authorize(ShareAcknowledgeRequest request, RequestContext context) =>
         Require(sessions.CheckAccess(context.Client, request.GroupId), fault => new() { ErrorCode = fault.Code });
 
@@ -98,7 +101,8 @@ public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtoco
             return new() { ErrorCode = fault.Code, ErrorMessage = protocol.Refuse(context, fault) };
         if (request.ShareSessionEpoch == ShareSessions.OpenEpoch)
             return new() { ErrorCode = ErrorCode.InvalidShareSessionEpoch };
-        var (error, round) = sessions.Begin(context.Client, request.GroupId, request.MemberId, request.ShareSessionEpoch);
+        int? epoch = context.Relay.IsSplit && request.ShareSessionEpoch == UncheckedEpoch ? null : request.ShareSessionEpoch;
+        var (error, round) = sessions.Begin(context.Client, request.GroupId, request.MemberId, epoch);
         if (round is null)
             return new() { ErrorCode = error };
         context.ReleaseRequest();
