@@ -190,8 +190,17 @@ public sealed partial class Connection : IDisposable
     /// <inheritdoc cref="IFrameChannel.SentBytes"/>
     public long SentBytes => _channel.SentBytes;
 
+    /// <summary>The number of requests that have been started.</summary>
+    public long RequestCount => Volatile.Read(ref _started);
+
+    /// <summary>Measures how long the connection waits for requests. Null unless the protocol sets it.</summary>
+    public WaitClock? ReceiveWait { get; set; }
+
     /// <summary>Completes when all responses that are due now have been sent, or the connection has broken.</summary>
-    public async ValueTask WaitUntilSentAsync() => await _completed.WaitForAsync(Volatile.Read(ref _started), Timeout.InfiniteTimeSpan);
+    public ValueTask WaitUntilSentAsync() => WaitUntilSentAsync(RequestCount);
+
+    /// <summary>Completes when the first <paramref name="count"/> responses have been sent, or the connection has broken.</summary>
+    public async ValueTask WaitUntilSentAsync(long count) => await _completed.WaitForAsync(count, Timeout.InfiniteTimeSpan);
 
     /// <summary>
     /// From the next request on, the memory of this connection belongs to this budget, so that it does not wait for other clients.
@@ -309,6 +318,7 @@ public sealed partial class Connection : IDisposable
             await Guard.OpenAsync();
         while (await _channel.ReceiveAsync() is { } frame)
         {
+            ReceiveWait?.Stop();
             Volatile.Write(ref _lastActivity, _time.GetTimestamp());
             if (MayUseReservation is not null && Guard is null)
                 EndTrial(frame);
@@ -340,6 +350,8 @@ public sealed partial class Connection : IDisposable
             // Before the next read, so that a muted client holds no memory.
             if (Mute.IsOn)
                 await Mute.WaitAsync(this);
+            if (ReceiveWait is { } clock && !_channel.HasUnreadBytes)
+                clock.Start();
         }
     }
 

@@ -61,6 +61,9 @@ public interface IFrameChannel : IDisposable
     /// <summary>True when the peer has closed the connection, also while frames of it are unread. Can be read from any thread.</summary>
     bool HasPeerClosed { get; }
 
+    /// <summary>Whether received bytes are waiting to be read; false if unknown. Call it between frames, from the receiver.</summary>
+    bool HasUnreadBytes => false;
+
     /// <summary>Call it before the first frame. Without a call the channel has <see cref="Framing.Kafka"/>.</summary>
     void UseFraming(Framing framing);
 

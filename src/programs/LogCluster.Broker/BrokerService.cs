@@ -74,7 +74,7 @@ internal sealed class BrokerService : IDisposable
             WaitingBudget = runtime.Budgets.Waiting,
             Stranded = new(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network)),
         };
-        _server = services.Listeners.Open(apis.WithGateway(table), runtime.Budgets.ClientLimits(config));
+        _server = services.Listeners.Open(apis.WithGateway(table, _metrics?.Gateway), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter, services.Metadata);
         replicas.Queues.Parts.Services.Topics = services.Topics;

@@ -26,15 +26,35 @@ internal sealed class KafkaApis(
     string clusterId,
     NodeReplicas replicas,
     MetadataQuorum quorum,
-    NodeServices services
+    NodeServices services,
+    GatewayFailpoints gatewayFailpoints
 )
 {
     private readonly MetadataCache _metadata = services.Metadata;
     private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
 
     /// <summary>Puts the gateway before the APIs of a broker.</summary>
-    public GatewayProtocol WithGateway(ApiTable table) =>
-        new(new(table, runtime, settings, clusterId, _metadata, _advertised, services.Listeners, services.Quotas, services.Gate));
+    public GatewayProtocol WithGateway(ApiTable table, GatewayMetrics? metrics)
+    {
+        if (settings.Gateway.Listeners.Count > 0)
+            metrics?.Initialize();
+        return new(
+            new(
+                table,
+                runtime,
+                settings,
+                clusterId,
+                _metadata,
+                _advertised,
+                services.Listeners,
+                services.Quotas,
+                services.Gate,
+                replicas.Live,
+                metrics,
+                gatewayFailpoints
+            )
+        );
+    }
 
     /// <summary>The handlers on the listeners of a broker, for clients and other brokers.</summary>
     public IReadOnlyList<IApiHandler> ForBroker() =>

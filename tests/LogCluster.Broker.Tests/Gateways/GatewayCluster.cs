@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Net;
 
 namespace LogCluster.Broker.Tests.Gateways;
 
@@ -11,9 +12,17 @@ internal static class GatewayCluster
     public const string Topic = "t";
 
     /// <summary>Runs a scenario with a client of the gateway of node 1. With an authorizer it logs in as admin.</summary>
-    public static void Run(Func<TestCluster, TestConnection, Task> scenario, params (string Key, string Value)[] config)
+    public static void Run(Func<TestCluster, TestConnection, Task> scenario, params (string Key, string Value)[] config) =>
+        Run(_ => { }, scenario, config);
+
+    /// <summary>Runs a scenario after <paramref name="prepare"/> has configured the unstarted cluster.</summary>
+    public static void Run(
+        Action<TestCluster> prepare,
+        Func<TestCluster, TestConnection, Task> scenario,
+        params (string Key, string Value)[] config
+    )
     {
-        using var cluster = TestCluster.Combined(
+        using var cluster = TestCluster.Unstarted(
             3,
             [
                 .. ClusterNodes.WithGateway,
@@ -23,6 +32,8 @@ internal static class GatewayCluster
                 .. config,
             ]
         );
+        prepare(cluster);
+        cluster.World.RunUntil(Task.WhenAll(Enumerable.Range(1, 3).Select(cluster.Begin)), TimeSpan.FromMinutes(1), "The start");
         cluster.Run(async () =>
         {
             using var client = await cluster.ConnectGatewayAsync();
@@ -48,6 +59,11 @@ internal static class GatewayCluster
         });
         Assert.Empty(cluster.Failures);
     }
+
+    /// <summary>Rejects new connections from the gateway on node 1 to a broker.</summary>
+    public static void CutGatewayFrom(this TestCluster cluster, int id) =>
+        cluster.World.Links.Firewall = (from, to) =>
+            (from, to.Host, to.Port) == ("node1", $"node{id}", TestCluster.BrokerPort) ? FirewallAction.Reject : FirewallAction.Accept;
 
     public static Task<TestConnection> ConnectGatewayAsync(this TestCluster cluster, int id = 1) =>
         cluster.ConnectAsync(id, ClusterNodes.GatewayPort);

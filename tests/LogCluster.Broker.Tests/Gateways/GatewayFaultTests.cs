@@ -1,7 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Net;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 
 namespace LogCluster.Broker.Tests.Gateways;
@@ -40,28 +39,6 @@ public sealed class GatewayFaultTests
                 var fetch = FetchAll();
                 fetch.SessionEpoch = -1;
                 Assert.Equal(["a", "a"], (await client.CallAsync(fetch, 11)).Outcomes());
-            }
-        );
-
-    [Fact]
-    public void A_hanging_broker_delays_a_producer_once_and_serves_it_again_when_it_wakes() =>
-        Run(
-            async (cluster, client) =>
-            {
-                var produce = ProduceAll(Batches.Of("a"), acks: 1);
-                await client.CallAsync(produce, 12);
-                var (hanging, startedAt) = (cluster.Bystander(), cluster.World.Now);
-                cluster.Machine(hanging).Pause(TimeSpan.FromSeconds(6));
-                var expected = Enumerable.Range(1, 3).Select(id => id == hanging ? ErrorCode.NotEnoughReplicasAfterAppend : ErrorCode.None);
-                for (var i = 0; i < 10; i++)
-                {
-                    Assert.Equal(expected, (await client.CallAsync(produce, 12)).Errors());
-                    await cluster.PassAsync(0.1);
-                }
-
-                Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 3, 5);
-                await cluster.PassAsync(4);
-                Assert.Equal(new ErrorCode[3], (await client.CallAsync(produce, 12)).Errors());
             }
         );
 
@@ -128,10 +105,11 @@ public sealed class GatewayFaultTests
                 var group = "abcdef"
                     .Select(letter => $"{letter}")
                     .First(name => offsets[KeyPartitioner.PartitionOf(name, 6)].Leader.Value == 2);
-                CutLinksToNode2(cluster);
+                cluster.CutGatewayFrom(2);
                 using var cut = await cluster.ConnectGatewayAsync();
                 const ErrorCode Lost = ErrorCode.CoordinatorNotAvailable;
                 Assert.Equal(Lost, (await cut.CallAsync(new ListGroupsRequest(), 4)).ErrorCode);
+                Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await cut.CallAsync(new ListTransactionsRequest(), 0)).ErrorCode);
                 for (short version = 1; version <= 9; version++)
                 {
                     OffsetFetchRequest request =
@@ -164,7 +142,7 @@ public sealed class GatewayFaultTests
         Run(
             async (cluster, client) =>
             {
-                CutLinksToNode2(cluster);
+                cluster.CutGatewayFrom(2);
                 var startedAt = cluster.World.Now;
                 await Assert.ThrowsAsync<IOException>(async () =>
                 {
@@ -258,8 +236,4 @@ public sealed class GatewayFaultTests
                 Assert.Equal([0, 1], served.Order());
             }
         );
-
-    private static void CutLinksToNode2(TestCluster cluster) =>
-        cluster.World.Links.Firewall = (from, to) =>
-            (from, to.Host, to.Port) is ("node1", "node2", TestCluster.BrokerPort) ? FirewallAction.Reject : FirewallAction.Accept;
 }

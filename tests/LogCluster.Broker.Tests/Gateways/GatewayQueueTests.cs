@@ -100,9 +100,54 @@ public sealed class GatewayQueueTests
             ("group.share.record.lock.duration.ms", "3000")
         );
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void Acknowledgements_on_a_second_connection_count(int gateway) =>
+        Run((cluster, client) => AcknowledgeApartAsync(cluster, client, gateway));
+
+    [Fact]
+    public void The_injected_bug_of_tying_acknowledgements_to_a_connection_is_detected() =>
+        Run(
+            cluster => cluster.Gateway = new() { ForwardsAcknowledgementsWithoutSession = false },
+            (cluster, client) => Assert.ThrowsAsync<Xunit.Sdk.EqualException>(() => AcknowledgeApartAsync(cluster, client, gateway: 2))
+        );
+
+    [Fact]
+    public void A_final_request_through_another_gateway_releases_the_records_at_all_leaders() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await (await Member.StartAsync(cluster, client)).TakeAsync(3);
+                using var second = await cluster.ConnectGatewayAsync(2);
+                var close = new ShareAcknowledgeRequest
+                {
+                    GroupId = Member.Group,
+                    MemberId = "a",
+                    ShareSessionEpoch = -1,
+                };
+                Assert.Equal(ErrorCode.None, (await second.CallAsync(close, 2)).ErrorCode);
+                var closedAt = cluster.World.Now;
+                await new Member(cluster, second, "b").TakeAsync(3);
+                Assert.InRange((cluster.World.Now - closedAt).TotalSeconds, 0, 3);
+            }
+        );
+
+    private static async Task AcknowledgeApartAsync(TestCluster cluster, TestConnection client, int gateway)
+    {
+        var worker = await Member.StartAsync(cluster, client);
+        await worker.TakeAsync(3);
+        using (var second = await cluster.ConnectGatewayAsync(gateway))
+            Assert.Equal(new ErrorCode[3], await worker.AcceptAsync(second));
+        await cluster.PassAsync(40);
+        Assert.Empty(await worker.FetchAsync(recordsMax: 100));
+        await client.CallAsync(ProduceAll(Batches.Of("b")), 12);
+        Assert.Equal(["0#1", "1#1", "2#1"], (await worker.TakeAsync(3)).Order(StringComparer.Ordinal));
+    }
+
     private sealed class Member(TestCluster cluster, TestConnection client, string name)
     {
-        private const string Group = "workers";
+        public const string Group = "workers";
 
         private readonly Uuid _topicId = cluster.Image.Topics[Topic].Id;
         private int _epoch;
@@ -173,7 +218,7 @@ public sealed class GatewayQueueTests
             return records;
         }
 
-        public async Task<ErrorCode[]> AcceptAsync()
+        public async Task<ErrorCode[]> AcceptAsync(TestConnection? connection = null)
         {
             var request = new ShareAcknowledgeRequest
             {
@@ -192,7 +237,9 @@ public sealed class GatewayQueueTests
                             AcknowledgementBatches = [new() { AcknowledgeTypes = [(sbyte)AcknowledgeType.Accept] }],
                         }
                     );
-            var topic = Assert.Single((await client.CallAsync(request, 2)).Responses);
+            var response = await (connection ?? client).CallAsync(request, 2);
+            Assert.Equal(ErrorCode.None, response.ErrorCode);
+            var topic = Assert.Single(response.Responses);
             return [.. topic.Partitions.OrderBy(one => one.PartitionIndex).Select(one => one.ErrorCode)];
         }
     }

@@ -1,4 +1,5 @@
 using LogCluster.Broker.Parts;
+using LogCluster.KafkaApi.Gateway;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -85,6 +86,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>Replaces what the partitions of a node share; for nodes that begin later.</summary>
     public Func<ReplicationContext, ReplicationContext> Replication { get; set; } = context => context;
 
+    /// <summary>The injected gateway bugs of nodes that start later.</summary>
+    public GatewayFailpoints Gateway { get; set; } = GatewayFailpoints.Right;
+
     public SimulatedBucket Bucket => World.Bucket;
 
     /// <summary>Called for each image before a node applies it.</summary>
@@ -122,6 +126,7 @@ internal sealed class TestCluster : IDisposable
             Probe = new NodeProbe
             {
                 Replication = Replication,
+                Gateway = Gateway,
                 Published = image =>
                 {
                     Image = image;

@@ -18,6 +18,8 @@ public sealed class ReferencePageTests
     /// <summary>An instrument does not declare its labels, so these are the labels of those that an idle node does not measure.</summary>
     private static readonly (string Labels, string[] Instruments)[] UnseenLabels =
     [
+        ("", ["gateway.connections", "gateway.upstream.connections", "gateway.rejected.batches", "gateway.disconnects"]),
+        ("broker", ["gateway.forwarded.requests", "gateway.failed.requests"]),
         (
             "",
             [

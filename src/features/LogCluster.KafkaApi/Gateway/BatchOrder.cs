@@ -8,8 +8,8 @@ namespace LogCluster.KafkaApi.Gateway;
 /// with it, and clients rely on that. Here they could take a new link, or reach a new leader. That one would report a gap, for which
 /// librdkafka writes records twice, or would accept them if it does not know the producer.
 /// <para>
-/// So a batch takes the same way as the oldest one of its partition that is not known to be written, or is refused. Only the retry of that
-/// oldest one may choose a new way. Belongs to one client connection. Thread-safe.
+/// So a batch takes the same destination as the oldest one of its partition that is not known to be written, or is refused. Only the retry of that
+/// oldest one may choose a new destination. Belongs to one client connection. Thread-safe.
 /// </para>
 /// </summary>
 internal sealed class BatchOrder
@@ -21,14 +21,14 @@ internal sealed class BatchOrder
     private readonly Dictionary<TopicIdPartition, Unconfirmed> _open = [];
 
     /// <summary>Notes a batch. False if it must not be sent.</summary>
-    public bool Admit(TopicIdPartition id, in RecordBatchHeader batch, Way way)
+    public bool Admit(TopicIdPartition id, in RecordBatchHeader batch, Destination destination)
     {
         lock (_lock)
         {
             if (Find(id, batch) is not { Refusals: < RefusalsMax } open || !IsAfter(batch.BaseSequence, open.First))
-                open = new((batch.ProducerId, batch.ProducerEpoch), way, batch.BaseSequence);
-            _open[id] = open with { End = EndOf(batch), Refusals = open.Refusals + (way == open.Way ? 0 : 1) };
-            return way == open.Way;
+                open = new((batch.ProducerId, batch.ProducerEpoch), destination, batch.BaseSequence);
+            _open[id] = open with { End = EndOf(batch), Refusals = open.Refusals + (destination == open.Destination ? 0 : 1) };
+            return destination == open.Destination;
         }
     }
 
@@ -55,8 +55,8 @@ internal sealed class BatchOrder
     private static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
 
     /// <param name="Link">Null for this node.</param>
-    public readonly record struct Way(UpstreamConnection? Link, LeaderEpoch Epoch);
+    public readonly record struct Destination(UpstreamConnection? Link, LeaderEpoch Epoch);
 
     /// <summary>The sequences from First up to End, which the client has sent and may still have to repeat.</summary>
-    private sealed record Unconfirmed((long Id, short Epoch) Producer, Way Way, int First, int End = 0, int Refusals = 0);
+    private sealed record Unconfirmed((long Id, short Epoch) Producer, Destination Destination, int First, int End = 0, int Refusals = 0);
 }

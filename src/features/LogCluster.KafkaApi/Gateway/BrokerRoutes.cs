@@ -11,7 +11,7 @@ namespace LogCluster.KafkaApi.Gateway;
 internal static class BrokerRoutes
 {
     private static readonly string GatewayName = GatewaySettings.BrokerId.ToString(CultureInfo.InvariantCulture);
-    private static readonly Fault Lost = new(ErrorCode.BrokerNotAvailable, "The gateway cannot reach this broker.");
+    private static readonly Fault Lost = new(ErrorCode.RequestTimedOut, "The gateway cannot reach this broker.");
     private static readonly Fault NoSingleBroker = new(
         ErrorCode.InvalidRequest,
         "This id stands for the whole cluster. Change the default of all brokers, or a single one with logctl."
@@ -28,12 +28,9 @@ internal static class BrokerRoutes
             Route.Of<IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse>(ChangeConfigsAsync),
         ];
 
-    private static List<NodeId> Unfenced(MetadataImage image, NodeId self) =>
-        [.. image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id).DefaultIfEmpty(self)];
-
     private static async Task<ListGroupsResponse?> ListGroupsAsync(SplitCall<ListGroupsRequest, ListGroupsResponse> call)
     {
-        var parts = Unfenced(call.Image, call.Node.Self).ConvertAll(call.PartFor);
+        var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Groups);
         response.Groups = [.. response.Groups.DistinctBy(one => one.GroupId, StringComparer.Ordinal)];
@@ -44,9 +41,12 @@ internal static class BrokerRoutes
         SplitCall<ListTransactionsRequest, ListTransactionsResponse> call
     )
     {
-        var parts = Unfenced(call.Image, call.Node.Self).ConvertAll(call.PartFor);
+        var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.TransactionStates);
+        // The Java admin client retries this API only after COORDINATOR_LOAD_IN_PROGRESS.
+        if (response.ErrorCode == ErrorCode.CoordinatorNotAvailable)
+            response.ErrorCode = ErrorCode.CoordinatorLoadInProgress;
         response.TransactionStates = [.. response.TransactionStates.DistinctBy(one => one.TransactionalId, StringComparer.Ordinal)];
         return response;
     }
@@ -56,7 +56,7 @@ internal static class BrokerRoutes
         SplitCall<DescribeLogDirsRequest, DescribeLogDirsResponse> call
     )
     {
-        var brokers = Unfenced(call.Image, call.Node.Self);
+        var brokers = call.UnfencedBrokers();
         var responses = await call.GatherAsync(brokers.ConvertAll(call.PartFor), _ =>
             new() { Results = [new() { ErrorCode = Lost.Code }] }
         );

@@ -13,6 +13,9 @@ internal static class CoordinatorRoutes
     /// <summary>The first version of OffsetFetch with several groups (KIP-709).</summary>
     private const short SeveralGroupsVersion = 8;
 
+    /// <summary>The first version of AddPartitionsToTxn with several transactions (KIP-890).</summary>
+    private const short SeveralTransactionsVersion = 4;
+
     public static IEnumerable<Route> All =>
         [
             OfOne<JoinGroupRequest, JoinGroupResponse>(
@@ -61,12 +64,7 @@ internal static class CoordinatorRoutes
                 _ => new() { ErrorCode = Lost }
             ),
             OfOne<EndTxnRequest, EndTxnResponse>(Transactions, one => one.TransactionalId, _ => new() { ErrorCode = Lost }),
-            // Only nodes send the later versions, which stay here.
-            OfOne<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>(
-                Transactions,
-                one => one.V3AndBelowTransactionalId is { Length: > 0 } id ? id : null,
-                Fail
-            ),
+            Route.Of<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>(AddPartitionsAsync),
             OfMany<DescribeGroupsRequest, DescribeGroupsResponse, DescribeGroupsResponse.DescribedGroup>(
                 Groups,
                 one => one.Groups,
@@ -146,6 +144,19 @@ internal static class CoordinatorRoutes
             });
             return responses.Join(resultsOf);
         });
+
+    private static async Task<AddPartitionsToTxnResponse?> AddPartitionsAsync(
+        SplitCall<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> call
+    )
+    {
+        var transactions = call.Request.Transactions.Select(one => (call.CoordinatorOf(Transactions, one.TransactionalId), one));
+        var parts =
+            call.Context.Version >= SeveralTransactionsVersion
+                ? call.Split(transactions, (part, own) => part.Transactions = own)
+                : [call.PartFor(call.CoordinatorOf(Transactions, call.Request.V3AndBelowTransactionalId))];
+        var responses = await call.GatherAsync(parts, Fail);
+        return responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.ResultsByTransaction);
+    }
 
     private static async Task<OffsetFetchResponse?> FetchOffsetsAsync(SplitCall<OffsetFetchRequest, OffsetFetchResponse> call)
     {
@@ -230,18 +241,22 @@ internal static class CoordinatorRoutes
     private static AddPartitionsToTxnResponse Fail(AddPartitionsToTxnRequest request) =>
         new()
         {
-            ResultsByTopicV3AndBelow = request.V3AndBelowTopics.ConvertAll(
-                topic => new AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult
-                {
-                    Name = topic.Name,
-                    ResultsByPartition = topic.Partitions.ConvertAll(
-                        index => new AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult
-                        {
-                            PartitionIndex = index,
-                            PartitionErrorCode = Lost,
-                        }
-                    ),
-                }
-            ),
+            ResultsByTopicV3AndBelow = request.V3AndBelowTopics.ConvertAll(Fail),
+            ResultsByTransaction = request.Transactions.ConvertAll(one => new AddPartitionsToTxnResponse.AddPartitionsToTxnResult
+            {
+                TransactionalId = one.TransactionalId,
+                TopicResults = one.Topics.ConvertAll(Fail),
+            }),
+        };
+
+    private static AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult Fail(AddPartitionsToTxnRequest.AddPartitionsToTxnTopic topic) =>
+        new()
+        {
+            Name = topic.Name,
+            ResultsByPartition = topic.Partitions.ConvertAll(index => new AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult
+            {
+                PartitionIndex = index,
+                PartitionErrorCode = Lost,
+            }),
         };
 }

@@ -55,6 +55,7 @@ internal static class FetchRoute
         );
         var partitions = responses.SelectMany(one => one.Responses).SelectMany(topic => topic.Partitions).ToList();
         Trim(partitions, bytesMax, isInDebt: quotas.HasFetchDebt(call.Payer));
+        Invariant.Check(BytesOf(partitions) <= bytesMax || partitions.Count(one => one.Records.Length > 0) == 1);
         var inMemory = partitions.FindAll(one => one.Records.Region is null);
         if (!call.Gateway.Allowance.Admit(BytesOf(inMemory)))
             inMemory.ForEach(DropRecords);

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.KafkaApi.Requests;
@@ -40,6 +41,7 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
 
     private RequestRun StartNow(PooledBuffer frame, RequestUsage? usage)
     {
+        Invariant.Check(_fetch.IsCompleted);
         var hurry = _completeNow = IsFetch(frame) ? new() : null;
         var run = node.Table.Start(frame, connection, connection.Origin, usage, new(router, IsSplit: true, hurry));
         if (hurry is null)

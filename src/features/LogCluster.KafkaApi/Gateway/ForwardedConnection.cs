@@ -30,6 +30,7 @@ internal sealed class ForwardedConnection(GatewayNode node, Connection connectio
     /// <param name="versions">The decoded frame if it is an ApiVersions request, by which the gateway gives its signals.</param>
     public RequestRun Start(PooledBuffer frame, ApiVersionsRequest? versions, RequestUsage? usage)
     {
+        Invariant.Check(ReferenceEquals(connection.Forwarded, client));
         if (!IsNode(node, connection))
         {
             frame.Dispose();

@@ -26,10 +26,12 @@ internal sealed class GatewayClient : IRequestRouter
 
     public GatewayClient(GatewayNode node, Connection connection)
     {
+        Invariant.Check(connection.Forwarded is null);
         (Node, _connection) = (node, connection);
         _turn = new(node, connection, this);
         Links = new(node, connection);
         Allowance = new(connection, node.Time);
+        Barrier = new(connection, node.Time);
         connection.YieldsMemoryEarly = true;
         RunAsync().OnFailure(node.Report);
     }
@@ -41,6 +43,8 @@ internal sealed class GatewayClient : IRequestRouter
     public FetchAllowance Allowance { get; }
 
     public BatchOrder Order { get; } = new();
+
+    public RetryBarrier Barrier { get; }
 
     /// <summary>Its share sessions. Their requests come one at a time.</summary>
     public Dictionary<(string? GroupId, string? MemberId), SplitShareSession> Shares { get; } = [];
@@ -113,7 +117,9 @@ internal sealed class GatewayClient : IRequestRouter
 
     private async Task RunAsync()
     {
+        Node.Metrics?.Connections.Add(1);
         await Links.RunAsync();
+        Node.Metrics?.Connections.Add(-1);
         _turn.CompleteFetchNow();
     }
 }

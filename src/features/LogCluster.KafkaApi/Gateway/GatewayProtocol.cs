@@ -87,7 +87,10 @@ public sealed record GatewayNode(
     AdvertisedListeners Advertised,
     ClientListeners Listeners,
     ClientQuotas Quotas,
-    FencingGate Gate
+    FencingGate Gate,
+    LiveConfig Config,
+    GatewayMetrics? Metrics,
+    GatewayFailpoints Failpoints
 )
 {
     /// <summary>Users share these few, which bounds the memory beyond the budget.</summary>

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Records;
 
@@ -23,31 +24,46 @@ internal static class ProduceRoute
             return null;
         }
 
-        var sent = new Dictionary<TopicIdPartition, RecordBatchHeader>();
-        var early = parts.SelectMany(part => RemoveEarly(call, part, sent)).ToList();
+        var batches = new List<TrackedBatch>();
+        var early = parts.SelectMany(part => RemoveEarly(call, part, batches)).ToList();
         var responses = await call.GatherAsync(parts, part => Failed(part.TopicData, "The gateway cannot reach the leader."));
         if (early.Count > 0)
             responses.Add(Failed(early, "An earlier batch of this producer has to arrive first."));
         var response = responses.Join(one => one.Responses, topic => (topic.Name, topic.TopicId), topic => topic.PartitionResponses);
-        foreach (var topic in response.Responses)
-        {
-            var id = call.FindTopic(topic.Name, topic.TopicId)?.Id ?? Uuid.Zero;
-            foreach (var partition in topic.PartitionResponses)
-            {
-                if (partition.ErrorCode == ErrorCode.None && sent.TryGetValue(new(id, partition.Index), out var batch))
-                    call.Gateway.Order.OnWritten(new(id, partition.Index), batch);
-            }
-        }
-
+        RecordOutcomes(call, batches, response);
         return response;
     }
 
+    private static void RecordOutcomes(
+        SplitCall<ProduceRequest, ProduceResponse> call,
+        List<TrackedBatch> batches,
+        ProduceResponse response
+    )
+    {
+        var errors = new Dictionary<TopicIdPartition, ErrorCode>(batches.Count);
+        foreach (var topic in response.Responses)
+        {
+            var topicId = call.FindTopic(topic.Name, topic.TopicId)?.Id ?? Uuid.Zero;
+            foreach (var partition in topic.PartitionResponses)
+                errors[new(topicId, partition.Index)] = partition.ErrorCode;
+        }
+
+        foreach (var (id, header, ticket) in batches)
+        {
+            Invariant.Check(errors.TryGetValue(id, out var error));
+            if (ticket is not null)
+                call.Gateway.Barrier.CompleteAsync(ticket.Value, hasFailed: error.IsRetriable()).OnFailure(call.Node.Report);
+            else if (error == ErrorCode.None)
+                call.Gateway.Order.OnWritten(id, header);
+        }
+    }
+
     /// <summary>Takes the batches out of a part that could overtake an earlier one of their producer.</summary>
-    /// <param name="sent">Gets the idempotent batches that stay.</param>
+    /// <param name="batches">Receives the batches whose outcome must be recorded.</param>
     private static IEnumerable<ProduceRequest.TopicProduceData> RemoveEarly(
         SplitCall<ProduceRequest, ProduceResponse> call,
         Part<ProduceRequest, ProduceResponse> part,
-        Dictionary<TopicIdPartition, RecordBatchHeader> sent
+        List<TrackedBatch> batches
     )
     {
         foreach (var topic in part.Request.TopicData)
@@ -57,18 +73,23 @@ internal static class ProduceRoute
             var early = new List<ProduceRequest.PartitionProduceData>();
             foreach (var data in topic.PartitionData)
             {
-                var isIdempotent =
-                    RecordBatchHeader.TryRead(data.Records.Memory.Span, out var batch) == BatchReadStatus.Complete && batch.HasProducerId;
-                if (!isIdempotent || !known.Partitions.TryGetValue(data.Index, out var placed))
+                if (
+                    RecordBatchHeader.TryRead(data.Records.Memory.Span, out var header) != BatchReadStatus.Complete
+                    || !known.Partitions.TryGetValue(data.Index, out var placed)
+                )
                     continue;
-                if (call.Gateway.Order.Admit(new(known.Id, data.Index), batch, new(part.Link, placed.LeaderEpoch)))
-                    sent[new(known.Id, data.Index)] = batch;
-                else
+                var id = new TopicIdPartition(known.Id, data.Index);
+                var destination = new BatchOrder.Destination(part.Link, placed.LeaderEpoch);
+                RetryBarrier.Ticket? ticket = header.HasProducerId ? null : call.Gateway.Barrier.Admit(id, destination);
+                var isAdmitted = ticket?.IsAdmitted ?? call.Gateway.Order.Admit(id, header, destination);
+                batches.Add(new(id, header, ticket));
+                if (!isAdmitted && call.Node.Failpoints.RejectsQueuedBatches)
                     early.Add(data);
             }
 
             if (early.Count == 0)
                 continue;
+            call.Node.Metrics?.RejectedBatches.Add(early.Count);
             topic.PartitionData = [.. topic.PartitionData.Except(early)];
             yield return With(topic, early);
         }
@@ -101,4 +122,7 @@ internal static class ProduceRoute
                 }),
             }),
         };
+
+    /// <summary>A batch that awaits its outcome. Only a non-idempotent batch has a ticket.</summary>
+    private readonly record struct TrackedBatch(TopicIdPartition Id, RecordBatchHeader Header, RetryBarrier.Ticket? Ticket);
 }

@@ -11,13 +11,10 @@ internal static class RouteTable
     [
         ApiKey.AddRaftVoter,
         ApiKey.AlterClientQuotas,
-        ApiKey.AlterPartitionReassignments,
         ApiKey.AlterUserScramCredentials,
         ApiKey.ApiVersions,
         ApiKey.CreateAcls,
         ApiKey.CreateDelegationToken,
-        ApiKey.CreatePartitions,
-        ApiKey.CreateTopics,
         ApiKey.DeleteAcls,
         ApiKey.DeleteTopics,
         ApiKey.DescribeAcls,
@@ -55,7 +52,7 @@ internal static class RouteTable
     private static readonly FrozenDictionary<ApiKey, Route> Routes = OfAnyBroker
         .Concat(OfNodes)
         .Select(key => new Route(key, Run: null))
-        .Concat([.. LeaderRoutes.All, .. CoordinatorRoutes.All, .. BrokerRoutes.All])
+        .Concat([.. LeaderRoutes.All, .. CoordinatorRoutes.All, .. BrokerRoutes.All, .. TopicRoutes.All])
         .ToFrozenDictionary(route => route.Key);
 
     public static IEnumerable<ApiKey> Keys => Routes.Keys;

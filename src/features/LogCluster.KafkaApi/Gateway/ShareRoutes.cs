@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Queues;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
@@ -64,12 +65,13 @@ internal static class ShareRoutes
     public static async Task<ShareAcknowledgeResponse?> AcknowledgeAsync(SplitCall<ShareAcknowledgeRequest, ShareAcknowledgeResponse> call)
     {
         var (request, closes) = (call.Request, call.Request.ShareSessionEpoch == ShareSessions.CloseEpoch);
-        // The handler has the right error for this.
-        if (request.ShareSessionEpoch == ShareSessions.OpenEpoch)
+        if (request.ShareSessionEpoch is ShareSessions.OpenEpoch or < ShareSessions.CloseEpoch)
+        {
+            // The handler checks permissions and rejects this epoch.
+            request.ShareSessionEpoch = ShareSessions.OpenEpoch;
             return await call.ServeHereAsync(request);
-        var (error, session) = SplitShareSession.Begin(call.Gateway, (request.GroupId, request.MemberId), request.ShareSessionEpoch);
-        if (session is null)
-            return new() { ErrorCode = error };
+        }
+
         var topics = request
             .Topics.SelectMany(topic =>
                 call.ByLeader(
@@ -80,6 +82,11 @@ internal static class ShareRoutes
                 )
             )
             .ToLookup(one => one.Broker, one => one.Entry);
+        var (error, session) = SplitShareSession.Begin(call.Gateway, (request.GroupId, request.MemberId), request.ShareSessionEpoch);
+        if (error == ErrorCode.ShareSessionNotFound && call.Node.Failpoints.ForwardsAcknowledgementsWithoutSession)
+            return await AcknowledgeWithoutSessionAsync(call, topics, closes);
+        if (session is null)
+            return new() { ErrorCode = error };
         var legs = new List<(Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse> Part, LeaderSession Session)>();
         foreach (var broker in topics.Select(led => led.Key).Union(closes ? session.Brokers : []).DefaultIfEmpty(call.Node.Self).ToList())
         {
@@ -94,7 +101,35 @@ internal static class ShareRoutes
 
         await call.SendAsync([.. legs.Where(leg => leg.Session.IsOpen).Select(leg => leg.Part)]);
         legs.ForEach(leg => leg.Session.OnResponse(leg.Part.Response is { ErrorCode: ErrorCode.None }));
-        var responses = legs.ConvertAll(leg => ResponseOf(leg.Part));
+        return Merge(legs.ConvertAll(leg => leg.Part));
+    }
+
+    /// <summary>
+    /// Forwards acknowledgements for a session that another connection opened, possibly through another gateway. Only that connection
+    /// knows the leaders' epochs, so they stay unchanged. A final request goes to every broker, because any of them may hold a session.
+    /// </summary>
+    private static async Task<ShareAcknowledgeResponse> AcknowledgeWithoutSessionAsync(
+        SplitCall<ShareAcknowledgeRequest, ShareAcknowledgeResponse> call,
+        ILookup<NodeId, ShareAcknowledgeRequest.AcknowledgeTopic> topics,
+        bool closes
+    )
+    {
+        var parts = new List<Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse>>();
+        foreach (var broker in topics.Select(led => led.Key).Union(closes || topics.Count == 0 ? call.UnfencedBrokers() : []))
+        {
+            var part = call.PartFor(broker);
+            part.Request.Topics = [.. topics[broker]];
+            part.Request.ShareSessionEpoch = closes ? ShareSessions.CloseEpoch : ShareAcknowledgeHandler.UncheckedEpoch;
+            parts.Add(part);
+        }
+
+        await call.SendAsync(parts);
+        return parts.TrueForAll(part => part.Response is { ErrorCode: not ErrorCode.None }) ? parts[0].Response! : Merge(parts);
+    }
+
+    private static ShareAcknowledgeResponse Merge(List<Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse>> parts)
+    {
+        var responses = parts.ConvertAll(ResponseOf);
         responses[0].AcquisitionLockTimeoutMs = responses.Max(one => one.AcquisitionLockTimeoutMs);
         return responses.Join(one => one.Responses, topic => topic.TopicId, topic => topic.Partitions);
     }
@@ -162,6 +197,7 @@ internal static class ShareRoutes
             leg.Part.Request.MaxBytes = bytesMax / readers.Count;
         }
 
+        Invariant.Check(legs.Sum(leg => leg.Part.Request.MaxRecords) <= recordsMax);
         return recordsMax < readers.Count ? Math.Min(call.Request.MaxWaitMs, TurnMs) : call.Request.MaxWaitMs;
     }
 

@@ -60,6 +60,10 @@ internal sealed class SplitCall<TRequest, TResponse>(
         return Math.Clamp(wantedBytes, 0, Math.Min((int)roomBytes, Node.Quotas.FetchBytesMax(Payer)));
     }
 
+    /// <summary>Lists the unfenced brokers, or this node if there is none.</summary>
+    public List<NodeId> UnfencedBrokers() =>
+        [.. Image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id).DefaultIfEmpty(Node.Self)];
+
     public TopicImage? FindTopic(string name, Uuid id) => id.IsZero ? Image.FindTopic(name) : Image.FindTopic(id);
 
     public NodeId LeaderOf(TopicImage? topic, int index) =>
@@ -105,7 +109,10 @@ internal sealed class SplitCall<TRequest, TResponse>(
     /// <summary>Completes when the part has left, with the wait for its response. That gives null if the link breaks.</summary>
     public Task<Task<BrokerResponse<TResponse>?>> ForwardAsync(Part<TRequest, TResponse> part)
     {
-        var sending = part.Link!.SendAsync(part.Request, context.Version, context.ClientId, request is not ProduceRequest { Acks: 0 });
+        // The gateway never retries: a second copy could duplicate or reorder records.
+        Invariant.Check(part is { Link: not null, IsForwarded: false });
+        part.IsForwarded = true;
+        var sending = part.Link.SendAsync(part.Request, context.Version, context.ClientId, request is not ProduceRequest { Acks: 0 });
         _responses.Add(ResponseAsync());
         return sending;
 
@@ -153,6 +160,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
         var ordered = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         context.Ordered = ordered.Task;
         var (own, others) = (parts.Find(part => part.Link is null), parts.FindAll(part => part.Link is not null));
+        Invariant.Check(parts.Count - others.Count <= 1);
         List<Task<BrokerResponse<TResponse>?>> responses;
         Task<TResponse?>? here = null;
         try
@@ -207,6 +215,8 @@ internal sealed class Part<TRequest, TResponse>(UpstreamConnection? link, TReque
     public UpstreamConnection? Link => link;
 
     public TRequest Request => request;
+
+    public bool IsForwarded { get; set; }
 
     /// <summary>Null until the broker has responded, and if it never does.</summary>
     public TResponse? Response { get; set; }

@@ -36,7 +36,7 @@ internal sealed class SplitShareSession
             return (ErrorCode.ShareSessionNotFound, null);
         if (epoch == ShareSessions.CloseEpoch)
             client.Shares.Remove(member);
-        else if (epoch != session._nextEpoch)
+        else if (session.IsStale(epoch))
             return (ErrorCode.InvalidShareSessionEpoch, null);
         session._nextEpoch = After(epoch);
         return (ErrorCode.None, session);
@@ -47,6 +47,12 @@ internal sealed class SplitShareSession
     /// <summary>The session at a broker. It has ended with its link, so a new link gets a new one.</summary>
     public LeaderSession At(NodeId broker, UpstreamConnection? link) =>
         _leaders.TryGetValue(broker, out var known) && known.Link == link ? known : _leaders[broker] = new(link);
+
+    /// <summary>
+    /// Checks whether an epoch was already used. Gaps are valid, because acknowledgements on other connections also consume epochs.
+    /// Epochs have 31 bits and wrap around.
+    /// </summary>
+    private bool IsStale(int epoch) => epoch < 0 || unchecked((epoch - _nextEpoch) << 1) < 0;
 }
 
 /// <summary>The state of a share session at one broker.</summary>

@@ -20,7 +20,11 @@ internal sealed partial class UpstreamConnection : IDisposable
     private static readonly TimeSpan ConnectTimeMax = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(1);
 
+    /// <summary>Added to a produce timeout, so that a healthy leader reports the timeout itself.</summary>
+    private static readonly TimeSpan ProduceGrace = TimeSpan.FromSeconds(5);
+
     private readonly GatewayNode _node;
+    private readonly NodeId _brokerId;
     private readonly BrokerWatch? _watch;
     private readonly BrokerImage? _broker;
     private readonly AsyncLock _order = new();
@@ -28,9 +32,14 @@ internal sealed partial class UpstreamConnection : IDisposable
     private readonly TaskCompletionSource<BrokerClient?> _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile BrokerClient? _connection;
 
-    /// <summary>The requests under way for which the link ends if its broker hangs, and those for which it must stay.</summary>
-    private int _impatientCount;
-    private int _patientCount;
+    /// <summary>The pending requests that fail as soon as the broker is unresponsive.</summary>
+    private int _failFastCount;
+
+    /// <summary>The pending produce requests, which wait until the broker is fenced or they time out.</summary>
+    private int _produceCount;
+
+    /// <summary>The pending coordinator and admin requests, which wait until the broker is fenced.</summary>
+    private int _untilFencedCount;
 
     /// <summary>Guards the next two. The response to the greeting may have to overdraw, too.</summary>
     private readonly Lock _overdrafts = new();
@@ -41,6 +50,7 @@ internal sealed partial class UpstreamConnection : IDisposable
     public UpstreamConnection(GatewayNode node, NodeId broker, ForwardedClient? client)
     {
         _node = node;
+        _brokerId = broker;
         _watch = node.WatchOf(broker);
         _broker = _watch?.Broker;
         CreatedAt = node.Time.GetTimestamp();
@@ -80,12 +90,21 @@ internal sealed partial class UpstreamConnection : IDisposable
         where TResponse : class, IMessage<TResponse>
     {
         Task<BrokerResponse<TResponse>>? pending = null;
+        var hasFailed = true;
+        var timeout = request is ProduceRequest produce ? StartTimeout(produce) : null;
         Count(TRequest.Key, 1);
         try
         {
-            using var turn = await _order.AcquireAsync();
-            if (await _opened.Task is { } connection)
-                pending = await connection.ForwardAsync(request, version, clientId ?? "", expectsResponse);
+            var skipsBroker = !WasOpened && _watch is { IsHanging: true } && (TRequest.Key == ApiKey.Fetch || FailsFast(TRequest.Key));
+            if (!skipsBroker)
+            {
+                using var turn = await _order.AcquireAsync();
+                if (await _opened.Task is { } connection)
+                {
+                    pending = await connection.ForwardAsync(request, version, clientId ?? "", expectsResponse);
+                    hasFailed = false;
+                }
+            }
         }
         catch (IOException)
         {
@@ -106,11 +125,15 @@ internal sealed partial class UpstreamConnection : IDisposable
             }
             catch (IOException)
             {
+                hasFailed = true;
                 return null;
             }
             finally
             {
+                timeout?.Dispose();
                 Count(TRequest.Key, -1);
+                if (TRequest.Key != ApiKey.ApiVersions)
+                    _node.Metrics?.OnForwarded(_brokerId, hasFailed);
             }
         }
     }
@@ -118,10 +141,10 @@ internal sealed partial class UpstreamConnection : IDisposable
     /// <summary>Ends the link if its broker hangs, and the partitions of other brokers have to wait for it. Call it at intervals.</summary>
     public void EndIfHanging(CancellationToken clientLeft)
     {
-        if (_watch is null || Volatile.Read(ref _impatientCount) == 0)
+        if (_watch is null || Volatile.Read(ref _failFastCount) == 0)
             return;
         _watch.ProbeIfSilent(clientLeft);
-        if (_watch.IsHanging && Volatile.Read(ref _patientCount) == 0)
+        if (_watch.IsHanging && Volatile.Read(ref _produceCount) == 0 && Volatile.Read(ref _untilFencedCount) == 0)
             Dispose();
     }
 
@@ -149,16 +172,34 @@ internal sealed partial class UpstreamConnection : IDisposable
     public void Dispose() => _ended.Cancel();
 
     /// <summary>
-    /// A broker that wakes may still run the requests of an ended link. For a commit or the end of a transaction, that must not come after
-    /// the client's next one, so those wait for the fencing. A fetch needs neither: its client goes on without it.
+    /// Counts a pending request by how long it waits. A stalled broker may still execute the requests of a closed connection when it
+    /// resumes. A write must not run after its own retry, so writes keep the connection open. A fetch continues without the broker.
     /// </summary>
     private void Count(ApiKey key, int change)
     {
-        if (key is ApiKey.Produce or ApiKey.ShareFetch or ApiKey.ShareAcknowledge or ApiKey.ListOffsets or ApiKey.OffsetForLeaderEpoch)
-            Interlocked.Add(ref _impatientCount, change);
-        else if (key is not (ApiKey.Fetch or ApiKey.ApiVersions))
-            Interlocked.Add(ref _patientCount, change);
+        if (key is ApiKey.Fetch or ApiKey.ApiVersions)
+            return;
+        ref var count = ref FailsFast(key) ? ref _failFastCount : ref key == ApiKey.Produce ? ref _produceCount : ref _untilFencedCount;
+        var pendingCount = Interlocked.Add(ref count, change);
+        Invariant.Check(pendingCount >= 0);
     }
+
+    private bool FailsFast(ApiKey key) =>
+        key is ApiKey.ShareFetch or ApiKey.ShareAcknowledge or ApiKey.ListOffsets or ApiKey.OffsetForLeaderEpoch
+        || (key == ApiKey.Produce && !_node.Failpoints.WaitsForStalledProduce);
+
+    /// <summary>Starts a timer that closes the connection once the request has timed out and no request waits for fencing.</summary>
+    private ITimer StartTimeout(ProduceRequest request) =>
+        _node.Time.CreateTimer(
+            _ =>
+            {
+                if (Volatile.Read(ref _untilFencedCount) == 0)
+                    Dispose();
+            },
+            null,
+            TimeSpan.FromMilliseconds(Math.Max(request.TimeoutMs, 0)) + ProduceGrace,
+            ProduceGrace
+        );
 
     private async Task SignalAsync(ApiVersionsRequest signal) =>
         await await SendAsync(signal, SignalVersion, clientId: null, expectsResponse: false);
@@ -167,7 +208,7 @@ internal sealed partial class UpstreamConnection : IDisposable
     {
         try
         {
-            if (client is null || _watch is not { Address: { } address, IsHanging: false } || IsOutdated)
+            if (client is null || _watch is not { Address: { } address } || IsOutdated)
                 return;
             using var place = _node.Listeners.TryLendPlace();
             if (place is null)
@@ -216,7 +257,15 @@ internal sealed partial class UpstreamConnection : IDisposable
 
         _connection = connection;
         _opened.SetResult(connection);
-        await connection.Closed;
+        _node.Metrics?.UpstreamConnections.Add(1);
+        try
+        {
+            await connection.Closed;
+        }
+        finally
+        {
+            _node.Metrics?.UpstreamConnections.Add(-1);
+        }
     }
 
     private static string ReasonOf(ErrorCode refusal) =>

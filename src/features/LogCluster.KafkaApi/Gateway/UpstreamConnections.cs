@@ -40,6 +40,8 @@ internal sealed partial class UpstreamConnections(GatewayNode node, Connection c
                 _links.TryGetValue(broker, out var link) && !(IsSplit && link.IsBroken && (link.WasOpened || AgeOf(link) >= ReconnectPause))
             )
                 return link;
+            // A second open connection to the broker could reorder requests.
+            Invariant.Check(broker != node.Self && link is null or { IsBroken: true });
             return _links[broker] = new(node, broker, _isEnded ? null : new(connection.Caller, IsSplit));
         }
     }
@@ -59,7 +61,11 @@ internal sealed partial class UpstreamConnections(GatewayNode node, Connection c
             if (node.Time.GetElapsedTime(wellAt) < TroubleMax)
                 continue;
             if (trouble is not null)
+            {
                 LogGatewayCutOff(node.Log, connection.Remote, trouble);
+                node.Metrics?.Disconnects.Add(1);
+            }
+
             connection.Dismiss();
         }
 

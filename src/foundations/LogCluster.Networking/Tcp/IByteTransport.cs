@@ -29,6 +29,9 @@ internal interface ISocketTransport : IByteTransport
 {
     /// <inheritdoc cref="IFrameChannel.HasPeerClosed"/>
     bool HasPeerClosed { get; }
+
+    /// <summary>The number of bytes in the socket's receive buffer. Throws if the socket is closed.</summary>
+    int UnreadBytes { get; }
 }
 
 /// <summary>A transport that sends from a file without a copy.</summary>

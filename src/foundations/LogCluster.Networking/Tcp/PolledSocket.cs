@@ -36,6 +36,8 @@ internal sealed class PolledSocket : IFileTransport
     /// <summary>True when the peer has closed or reset the connection, also while bytes of it are unread.</summary>
     public bool HasPeerClosed => _readable.IsSignalledForever;
 
+    public int UnreadBytes => _socket.Available;
+
     public int Receive(Span<byte> destination)
     {
         var count = CountOf(LinuxCalls.Receive(_handle, destination, destination.Length, 0), _readable);

@@ -26,6 +26,8 @@ internal sealed class PortableSocket : ISocketTransport
         _socket = socket;
     }
 
+    public int UnreadBytes => _socket.Available;
+
     /// <summary>Sees the end only behind the last unread byte, because no portable call looks past them.</summary>
     public bool HasPeerClosed
     {

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
@@ -61,6 +62,21 @@ internal sealed class TcpFrameChannel : IFrameChannel
     public long SentBytes => _sender.SentBytes;
 
     public bool HasPeerClosed => _socket.HasPeerClosed;
+
+    public bool HasUnreadBytes
+    {
+        get
+        {
+            try
+            {
+                return !_receiver.IsEmpty || _socket.UnreadBytes > 0;
+            }
+            catch (Exception e) when (e is ObjectDisposedException or SocketException)
+            {
+                return false;
+            }
+        }
+    }
 
     public void UseFraming(Framing framing)
     {

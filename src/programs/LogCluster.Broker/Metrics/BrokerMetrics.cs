@@ -4,6 +4,7 @@ using LogCluster.Coordinators.Transactions;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Gateway;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
 using LogCluster.Node.Groups;
@@ -38,6 +39,7 @@ public sealed class BrokerMetrics
         _meter = factory.Create(MeterName);
         _topics = new TopicLabels(topicsMax);
         Requests = new RequestMetrics(_meter, time);
+        Gateway = new GatewayMetrics(_meter);
         Records = new RecordMetrics(_meter, _topics);
         Flushes = new FlushMetrics(_meter, time);
         Cluster = new ClusterMetrics(_meter);
@@ -72,6 +74,8 @@ public sealed class BrokerMetrics
     internal Meter Meter => _meter;
 
     internal RequestMetrics Requests { get; }
+
+    internal GatewayMetrics Gateway { get; }
 
     internal RecordMetrics Records { get; }
 

@@ -3,6 +3,7 @@ using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.KafkaApi.Gateway;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Runtime;
 using LogCluster.QueueService.Runtime;
@@ -54,6 +55,9 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of exchanges.</summary>
     public ExchangeFailpoints Exchanges { get; init; } = ExchangeFailpoints.Right;
+
+    /// <summary>Injects bugs into the gateway.</summary>
+    public GatewayFailpoints Gateway { get; init; } = GatewayFailpoints.Right;
 
     /// <summary>Replaces the rules of AMQP.</summary>
     public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.Right;

@@ -73,6 +73,8 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
         public bool HasPeerClosed => channel.HasPeerClosed;
 
+        public bool HasUnreadBytes => channel.HasUnreadBytes;
+
         public PeerCertificate? Certificate => channel.Certificate;
 
         public void UseFraming(Framing framing) => channel.UseFraming(framing);

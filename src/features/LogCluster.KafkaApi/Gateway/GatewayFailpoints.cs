@@ -1,0 +1,16 @@
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>Switches that inject bugs into the gateway. Only tests turn them off, to prove that their checks detect each bug.</summary>
+public sealed record GatewayFailpoints
+{
+    public static readonly GatewayFailpoints Right = new();
+
+    /// <summary>Waits for a stalled broker's produce response. Otherwise the broker appends both the batch and its retry.</summary>
+    public bool WaitsForStalledProduce { get; init; } = true;
+
+    /// <summary>Rejects the batches that are queued behind a failed batch. Otherwise they overtake its retry.</summary>
+    public bool RejectsQueuedBatches { get; init; } = true;
+
+    /// <summary>Forwards share acknowledgements from a second connection. Otherwise their records are redelivered.</summary>
+    public bool ForwardsAcknowledgementsWithoutSession { get; init; } = true;
+}

@@ -1,0 +1,105 @@
+using LogCluster.Core;
+using LogCluster.Networking;
+
+namespace LogCluster.KafkaApi.Gateway;
+
+/// <summary>
+/// Preserves the batch order of a non-idempotent producer. After a batch fails, it rejects the partition's batches that the client sent
+/// before it saw the failure, because they would reach the new leader before the retry. Belongs to one client connection. Thread-safe.
+/// </summary>
+/// <remarks>
+/// These batches have no sequence numbers, so the barrier recognizes the retry by the client's backoff: all errors have been sent, and no
+/// batch has arrived for a while. Only time spent waiting for the client counts, so a backlog in the socket does not look like a backoff.
+/// </remarks>
+internal sealed class RetryBarrier(Connection connection, TimeProvider time)
+{
+    /// <summary>The usual limit of in-flight requests. More pending batches indicate a backlog that is still draining.</summary>
+    private const int InFlightMax = 5;
+
+    /// <summary>The pause that identifies a retry: half of the clients' default <c>retry.backoff.ms</c>.</summary>
+    private static readonly TimeSpan BackoffMin = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The waiting time after which the barrier opens for a client that never backs off.</summary>
+    private static readonly TimeSpan WaitMax = TimeSpan.FromSeconds(1);
+
+    /// <summary>The time after which the barrier opens on a saturated connection, which never waits for its client.</summary>
+    private static readonly TimeSpan ClosedMax = TimeSpan.FromSeconds(30);
+
+    private readonly WaitClock _waited = connection.ReceiveWait = new(time);
+    private readonly Lock _lock = new();
+    private readonly Dictionary<TopicIdPartition, Pipeline> _pipelines = [];
+
+    /// <summary>Registers a batch and decides whether it may be forwarded. The caller must complete the ticket either way.</summary>
+    public Ticket Admit(TopicIdPartition id, BatchOrder.Destination destination)
+    {
+        lock (_lock)
+        {
+            if (!_pipelines.TryGetValue(id, out var pipeline) || MayReopen(pipeline))
+                _pipelines[id] = pipeline = new(id, destination);
+            // Batches that are still in flight to the former leader may fail.
+            pipeline.IsClosed |= destination != pipeline.Destination;
+            pipeline.PendingCount++;
+            pipeline.ForwardedCount += pipeline.IsClosed ? 0 : 1;
+            return new(pipeline, !pipeline.IsClosed, connection.RequestCount);
+        }
+    }
+
+    /// <summary>Records the outcome of a batch. A failure stays pending until the responses before it have been sent.</summary>
+    public async Task CompleteAsync(Ticket ticket, bool hasFailed)
+    {
+        var pipeline = ticket.Pipeline;
+        if (hasFailed)
+        {
+            lock (_lock)
+                pipeline.IsClosed = true;
+            await connection.WaitUntilSentAsync(ticket.EarlierRequestCount);
+        }
+
+        lock (_lock)
+        {
+            pipeline.PendingCount--;
+            pipeline.ForwardedCount -= ticket.IsAdmitted ? 1 : 0;
+            Invariant.Check(pipeline.ForwardedCount >= 0 && pipeline.ForwardedCount <= pipeline.PendingCount);
+            if (pipeline.IsClosed)
+            {
+                pipeline.LastResponse = _waited.Elapsed;
+                if (pipeline.ForwardedCount == 0)
+                    pipeline.Drained ??= (pipeline.LastResponse, time.GetTimestamp());
+            }
+            else if (pipeline.PendingCount == 0)
+            {
+                _pipelines.Remove(pipeline.Id);
+            }
+        }
+    }
+
+    private bool MayReopen(Pipeline pipeline) =>
+        pipeline.Drained is { } drained
+        && (
+            (pipeline.PendingCount == 0 && _waited.Elapsed - pipeline.LastResponse >= BackoffMin)
+            || (pipeline.PendingCount <= InFlightMax && _waited.Elapsed - drained.Waited >= WaitMax)
+            || time.GetElapsedTime(drained.Timestamp) >= ClosedMax
+        );
+
+    /// <summary>The registration of one batch.</summary>
+    public readonly record struct Ticket(Pipeline Pipeline, bool IsAdmitted, long EarlierRequestCount);
+
+    /// <summary>Consecutive batches of one partition to one destination. Guarded by the barrier's lock.</summary>
+    public sealed record Pipeline(TopicIdPartition Id, BatchOrder.Destination Destination)
+    {
+        /// <summary>Whether further batches are rejected.</summary>
+        public bool IsClosed { get; set; }
+
+        /// <summary>The number of batches without a response, including rejected batches.</summary>
+        public int PendingCount { get; set; }
+
+        /// <summary>The number of pending batches that were forwarded.</summary>
+        public int ForwardedCount { get; set; }
+
+        /// <summary>The connection's waiting time at the latest response.</summary>
+        public TimeSpan LastResponse { get; set; }
+
+        /// <summary>When the last forwarded batch of a closed pipeline completed; null until then.</summary>
+        public (TimeSpan Waited, long Timestamp)? Drained { get; set; }
+    }
+}
