@@ -4,23 +4,26 @@ using LogCluster.Records;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Keeps the batches of an idempotent producer from overtaking each other. On a direct connection, the batches behind a lost one are lost
-/// with it, and clients rely on that. Here they could take a new link, or reach a new leader. That one would report a gap, for which
-/// librdkafka writes records twice, or would accept them if it does not know the producer.
+/// Preserves the batch order of an idempotent producer. On a direct connection, the batches behind a lost batch are lost with it. Through a
+/// gateway they could use a new upstream connection or reach a new leader. That leader would report a sequence gap, after which librdkafka
+/// writes duplicates, or would accept them if it does not know the producer.
 /// <para>
-/// So a batch takes the same destination as the oldest one of its partition that is not known to be written, or is refused. Only the retry of that
-/// oldest one may choose a new destination. Belongs to one client connection. Thread-safe.
+/// A batch is therefore rejected unless it has the same destination as its partition's oldest unacknowledged batch. Only the retry of that
+/// batch may change the destination. Belongs to one client connection. Thread-safe.
 /// </para>
 /// </summary>
 internal sealed class BatchOrder
 {
-    /// <summary>A producer has five batches in flight (KIP-98). After more, it has sent the oldest one by another connection.</summary>
+    /// <summary>
+    /// The maximum number of consecutive rejections. A producer has at most five batches in flight (KIP-98), so more batches mean that it
+    /// has retried the oldest on another connection.
+    /// </summary>
     private const int RefusalsMax = 4;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Unconfirmed> _open = [];
 
-    /// <summary>Notes a batch. False if it must not be sent.</summary>
+    /// <summary>Registers a batch. Returns false if it must not be forwarded.</summary>
     public bool Admit(TopicIdPartition id, in RecordBatchHeader batch, Destination destination)
     {
         lock (_lock)
@@ -32,7 +35,7 @@ internal sealed class BatchOrder
         }
     }
 
-    /// <summary>The leader has this batch, and so all before it.</summary>
+    /// <summary>Marks a batch and all earlier batches as appended by the leader.</summary>
     public void OnWritten(TopicIdPartition id, in RecordBatchHeader batch)
     {
         lock (_lock)
@@ -51,12 +54,13 @@ internal sealed class BatchOrder
 
     private static int EndOf(in RecordBatchHeader batch) => unchecked(batch.BaseSequence + batch.LastOffsetDelta + 1) & int.MaxValue;
 
-    /// <summary>Sequences have 31 bits, and wrap around.</summary>
+    /// <summary>Compares two sequence numbers, which have 31 bits and wrap around.</summary>
     private static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
 
-    /// <param name="Link">Null for this node.</param>
+    /// <summary>The connection and leader epoch to which a batch is routed.</summary>
+    /// <param name="Link">The upstream connection; null for the local node.</param>
     public readonly record struct Destination(UpstreamConnection? Link, LeaderEpoch Epoch);
 
-    /// <summary>The sequences from First up to End, which the client has sent and may still have to repeat.</summary>
+    /// <summary>The unacknowledged sequence range of a producer, from First (inclusive) to End (exclusive).</summary>
     private sealed record Unconfirmed((long Id, short Epoch) Producer, Destination Destination, int First, int End = 0, int Refusals = 0);
 }

@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>The requests about brokers themselves: lists that all of them give together, and the settings of one.</summary>
+/// <summary>Routes broker-scoped requests: listings that are merged from all brokers, and broker configuration.</summary>
 internal static class BrokerRoutes
 {
     private static readonly string GatewayName = GatewaySettings.BrokerId.ToString(CultureInfo.InvariantCulture);
@@ -51,7 +51,9 @@ internal static class BrokerRoutes
         return response;
     }
 
-    /// <summary>Clients keep directories by their paths, which brokers have in common. So each path begins with its broker's id.</summary>
+    /// <summary>
+    /// Merges the log directories of all brokers. Each path is prefixed with its broker id, because clients index directories by path.
+    /// </summary>
     private static async Task<DescribeLogDirsResponse?> DescribeDirectoriesAsync(
         SplitCall<DescribeLogDirsRequest, DescribeLogDirsResponse> call
     )
@@ -65,7 +67,9 @@ internal static class BrokerRoutes
         return responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Results);
     }
 
-    /// <summary>The request names no broker, and must not move the replicas of whichever one the balancer has chosen.</summary>
+    /// <summary>
+    /// Rejects AlterReplicaLogDirs with INVALID_REQUEST. The request names no broker, so it would move the replicas of an arbitrary node.
+    /// </summary>
     private static Task<AlterReplicaLogDirsResponse?> RefuseMovesAsync(
         SplitCall<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse> call
     ) => Task.FromResult<AlterReplicaLogDirsResponse?>(AlterReplicaLogDirsHandler.Respond(call.Request, (_, _) => NoSingleBroker.Code));
@@ -74,13 +78,16 @@ internal static class BrokerRoutes
 
     private static bool IsOfGateway(sbyte type, string name) => IsOfBroker(type) && name == GatewayName;
 
-    /// <summary>The broker that alone knows a resource; null if any will do, or if there is no such broker.</summary>
+    /// <summary>Returns the broker that owns a config resource; null if any broker can serve it or the broker does not exist.</summary>
     private static NodeId? OwnerOf(sbyte type, string name, MetadataImage image) =>
         IsOfBroker(type) && int.TryParse(name, CultureInfo.InvariantCulture, out var id) && image.Brokers.ContainsKey(new(id))
             ? new NodeId(id)
             : null;
 
-    /// <summary>The one broker has the settings of this node. Kafka Streams and many tools read defaults there.</summary>
+    /// <summary>
+    /// Splits DescribeConfigs by broker. The virtual broker reports this node's configuration, from which Kafka Streams and many tools read
+    /// defaults.
+    /// </summary>
     private static async Task<DescribeConfigsResponse?> DescribeConfigsAsync(
         SplitCall<DescribeConfigsRequest, DescribeConfigsResponse> call
     )

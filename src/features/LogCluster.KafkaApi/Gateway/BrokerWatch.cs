@@ -6,27 +6,27 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Tells a hanging broker from a slow request, long before the controller fences it. When no link of this gateway has heard from the broker
-/// for a while, a probe asks for its API versions on a connection of its own. The broker hangs while that probe is overdue. Thread-safe.
+/// Detects an unresponsive broker before the controller fences it. When no upstream connection has had a recent response, it sends an
+/// ApiVersions probe on a separate connection. The broker counts as hanging while the probe is overdue. Thread-safe.
 /// </summary>
 internal sealed class BrokerWatch(GatewayNode node, BrokerImage broker)
 {
     private const long Never = long.MinValue;
 
-    /// <summary>Longer than the clients' default wait of a fetch, so that idle consumers cause no probes.</summary>
+    /// <summary>The silence that triggers a probe. It exceeds the default fetch wait, so idle consumers cause no probes.</summary>
     private static readonly TimeSpan SilenceMax = TimeSpan.FromMilliseconds(750);
 
-    /// <summary>A shorter pause, such as one of the collector, must not make producers repeat their writes.</summary>
+    /// <summary>The time after which a probe is overdue. It tolerates garbage collection pauses.</summary>
     private static readonly TimeSpan ProbeDue = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(10);
 
     private long _heardAt = node.Time.GetTimestamp();
     private long _probedAt = Never;
 
-    /// <summary>The broker as it has registered. After its next start it gets another watch.</summary>
+    /// <summary>The watched broker registration. A restarted broker gets a new watch.</summary>
     public BrokerImage Broker => broker;
 
-    /// <summary>The address of its listener between brokers; null if it has none of that name.</summary>
+    /// <summary>The address of the broker's inter-broker listener; null if it has no such listener.</summary>
     public PeerAddress? Address { get; } =
         broker.Endpoints.FirstOrDefault(one => one.Listener == node.Settings.InterBrokerListener) is { } own
             ? new(own.Host, own.Port)
@@ -39,7 +39,7 @@ internal sealed class BrokerWatch(GatewayNode node, BrokerImage broker)
 
     public void OnResponse() => Volatile.Write(ref _heardAt, node.Time.GetTimestamp());
 
-    /// <summary>Starts a probe if the broker is silent, and none is under way.</summary>
+    /// <summary>Starts a probe if the broker is silent and no probe is running.</summary>
     public void ProbeIfSilent(CancellationToken abandoned)
     {
         if (

@@ -7,10 +7,10 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Changes a response so that it leads only to the gateway. Leader epochs and lists of replicas stay true. Hints at new leaders (KIP-951)
-/// are removed: they could only name the same broker, and would make a client retry before this node knows the change.
+/// Rewrites the broker ids and addresses in a response to point to the gateway. Leader epochs and replica lists are unchanged. Leader hints
+/// (KIP-951) are removed, because they would make a client retry before this node knows the new leader.
 /// </summary>
-/// <param name="showsNodes">The brokers keep their ids, and only share one address.</param>
+/// <param name="showsNodes">Whether the real broker ids are shown, so that only addresses are rewritten.</param>
 internal readonly struct ClusterView(AdvertisedListeners advertised, RequestContext context, bool showsNodes)
 {
     private const int Id = GatewaySettings.BrokerId;

@@ -4,10 +4,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>The requests that go to the coordinators of their groups or transactional ids.</summary>
+/// <summary>Routes requests to their group or transaction coordinators.</summary>
 internal static class CoordinatorRoutes
 {
-    /// <summary>Clients look for the coordinator again and repeat the request, as they do after a broken connection.</summary>
+    /// <summary>The error for an unreachable coordinator. Clients rediscover the coordinator and retry.</summary>
     private const ErrorCode Lost = ErrorCode.CoordinatorNotAvailable;
 
     /// <summary>The first version of OffsetFetch with several groups (KIP-709).</summary>
@@ -115,7 +115,7 @@ internal static class CoordinatorRoutes
 
     private static InternalTopic Transactions => InternalTopic.Transactions;
 
-    /// <summary>The request goes whole to the coordinator of its key. Without a key it stays here.</summary>
+    /// <summary>Creates a route that forwards the whole request to its key's coordinator. Without a key it is served locally.</summary>
     private static Route OfOne<TRequest, TResponse>(InternalTopic kind, Func<TRequest, string?> keyOf, Func<TRequest, TResponse> lost)
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse> =>
@@ -123,7 +123,7 @@ internal static class CoordinatorRoutes
             (await call.GatherAsync([call.PartFor(call.CoordinatorOf(kind, keyOf(call.Request)))], lost))[0]
         );
 
-    /// <summary>The request has a list of keys, and its response a result for each.</summary>
+    /// <summary>Creates a route that splits a list of keys by coordinator and merges the results.</summary>
     private static Route OfMany<TRequest, TResponse, TResult>(
         InternalTopic kind,
         Func<TRequest, List<string>> keysOf,
@@ -186,7 +186,10 @@ internal static class CoordinatorRoutes
             }),
         };
 
-    /// <summary>Version 1 has errors only for partitions. Without one its consumer would take the group for new.</summary>
+    /// <summary>
+    /// Builds the response for an unreachable coordinator. It includes partition errors, because version 1 has no top-level error and its
+    /// consumer would assume that no offset is committed.
+    /// </summary>
     private static OffsetFetchResponse Fail(OffsetFetchRequest request) =>
         new()
         {

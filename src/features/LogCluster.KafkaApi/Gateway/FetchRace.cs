@@ -4,17 +4,17 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Runs the parts of one fetch, of either kind. All brokers wait. When the first responds, the others are hurried, and respond with what
-/// they have. So no record waits for an idle broker, and nothing is kept for the next fetch. Belongs to its request.
+/// Runs the parts of a Fetch or ShareFetch concurrently. When the first broker responds, the others are told to complete early. No record
+/// waits for an idle broker, and nothing is buffered for the next fetch. Belongs to one request.
 /// </summary>
 internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TResponse> call)
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>A fetch that cannot wait as it should still pauses, or its client would spin.</summary>
+    /// <summary>The pause of a fetch that cannot long-poll, which prevents a busy loop in the client.</summary>
     private const int PauseMs = 100;
 
-    /// <summary>How long a hurried broker may take. A slow one gets twice its last time, or its records would never arrive.</summary>
+    /// <summary>The time that a broker has to complete early. Twice its previous delay is added, so slow brokers still deliver.</summary>
     private const int GraceMs = 1_000;
 
     private readonly OffsetMonitor _events = new(call.Node.Time);
@@ -22,9 +22,9 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
 
     private TimeProvider Time => call.Node.Time;
 
-    /// <summary>Sets the responses of the parts. It fails only if this node's own part does.</summary>
+    /// <summary>Runs the parts and stores their responses. Throws only if the local part throws.</summary>
     /// <param name="endsWait">Whether the client should get this response at once.</param>
-    /// <param name="mayDropLate">False where a response holds locks on records, so that it must be awaited.</param>
+    /// <param name="mayDropLate">Whether late responses may be dropped. False if they hold record locks.</param>
     public async Task RunAsync(
         List<Part<TRequest, TResponse>> parts,
         int waitMs,
@@ -67,7 +67,7 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
         return response;
     }
 
-    /// <summary>Returns false for a response that is left behind.</summary>
+    /// <summary>Waits for a response during the grace period. Returns false if the fetch continues without it.</summary>
     private async ValueTask<bool> AwaitAsync(UpstreamConnection link, Task response, long hurriedAt, bool mayDropLate)
     {
         var grace = TimeSpan.FromMilliseconds(GraceMs);

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Splits a Fetch by leader. The gateway grants no session (KIP-227) and names no preferred replica. The partitions of a broker that is
-/// lost or late get NOT_LEADER_OR_FOLLOWER or are left out, so their consumer asks for the same offsets again.
+/// Splits a Fetch by leader, without fetch sessions (KIP-227) or preferred replicas. Partitions of an unreachable or late broker get
+/// NOT_LEADER_OR_FOLLOWER or are omitted, so the consumer retries the same offsets.
 /// </summary>
 internal static class FetchRoute
 {
@@ -63,7 +63,7 @@ internal static class FetchRoute
         return responses.Join(one => one.Responses, topic => (topic.Topic, topic.TopicId), topic => topic.Partitions);
     }
 
-    /// <summary>Each broker may exceed its limit by one batch, but the whole only by its first.</summary>
+    /// <summary>Drops the records that exceed the byte limit or the quota. Only the first partition may exceed the limit.</summary>
     private static void Trim(List<FetchResponse.PartitionData> partitions, int bytesMax, bool isInDebt)
     {
         var bytes = 0L;

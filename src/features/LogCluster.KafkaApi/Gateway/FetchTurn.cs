@@ -9,20 +9,20 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Starts the split requests of one connection. While a fetch waits, the connection goes on reading, and so notices a signal or its end.
-/// The next request ends that wait, and starts after the fetch. Used by the receiving loop; <see cref="CompleteFetchNow"/> from any thread.
+/// Sequences the split requests of one connection. The connection keeps reading during a long poll, so it notices signals and disconnects.
+/// The next request ends the poll and starts after it. Used by the receiving loop; <see cref="CompleteFetchNow"/> is thread-safe.
 /// </summary>
 #pragma warning disable CA1001 // A source without a timer holds nothing to release.
 internal sealed class FetchTurn(GatewayNode node, Connection connection, IRequestRouter? router)
 #pragma warning restore CA1001
 {
-    /// <summary>How long a fetch still waits when the next one has arrived. Two that ended each other at once would spin.</summary>
+    /// <summary>How long a fetch keeps waiting after the next fetch arrives. Without it, pipelined fetches would busy-loop.</summary>
     private static readonly TimeSpan OverlapMax = TimeSpan.FromMilliseconds(500);
 
     private volatile CancellationTokenSource? _completeNow;
     private Task _fetch = Task.CompletedTask;
 
-    /// <summary>The waiting fetch, if there is one, responds with what it has.</summary>
+    /// <summary>Completes the waiting fetch, if any, with the records that are available.</summary>
     public void CompleteFetchNow() => _completeNow?.Cancel();
 
     public RequestRun Start(PooledBuffer frame, RequestUsage? usage)

@@ -10,14 +10,17 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The far end of a <see cref="UpstreamConnection"/>: its requests run with the usual handlers, in the name of the gateway's client. Used by the
-/// receiving loop of its connection.
+/// The broker side of an <see cref="UpstreamConnection"/>. It runs the usual handlers on behalf of the gateway's client. Used by the
+/// connection's receiving loop.
 /// </summary>
 internal sealed class ForwardedConnection(GatewayNode node, Connection connection, ForwardedClient client)
 {
     private readonly FetchTurn _turn = new(node, connection, router: null);
 
-    /// <summary>Responds to a peer that names a client. Only a node may do that, once, and on the listener between brokers.</summary>
+    /// <summary>
+    /// Handles the handshake in which a gateway identifies its client. It requires CLUSTER_ACTION and the inter-broker listener, and is
+    /// accepted once per connection.
+    /// </summary>
     public static WireWriter Greet(GatewayNode node, Connection connection, RequestHeader header, ApiVersionsRequest.ForwardedClient named)
     {
         var error = Accept(node, connection, named);
@@ -27,6 +30,7 @@ internal sealed class ForwardedConnection(GatewayNode node, Connection connectio
         return frame;
     }
 
+    /// <summary>Starts a forwarded request or handles a gateway signal. Takes ownership of the frame.</summary>
     /// <param name="versions">The decoded frame if it is an ApiVersions request, by which the gateway gives its signals.</param>
     public RequestRun Start(PooledBuffer frame, ApiVersionsRequest? versions, RequestUsage? usage)
     {

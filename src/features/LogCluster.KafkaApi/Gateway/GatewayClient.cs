@@ -11,15 +11,15 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// One connection to a gateway listener, with all that the gateway keeps for it. Its requests are split by the <see cref="RouteTable"/>.
-/// A tool may instead name one broker before its other requests: they then go there whole, and show the true nodes.
+/// The state of one client connection to a gateway listener. <see cref="RouteTable"/> splits its requests. An admin tool may instead select
+/// one broker first; its requests are then forwarded whole, and responses show the real brokers.
 /// </summary>
 internal sealed class GatewayClient : IRequestRouter
 {
     private readonly Connection _connection;
     private readonly FetchTurn _turn;
 
-    /// <summary>The broker that a tool has named; null for other clients.</summary>
+    /// <summary>The broker that an admin tool has selected; null for other clients.</summary>
     private NodeId? _named;
     private bool _hasBegun;
     private int _rotation;
@@ -46,16 +46,17 @@ internal sealed class GatewayClient : IRequestRouter
 
     public RetryBarrier Barrier { get; }
 
-    /// <summary>Its share sessions. Their requests come one at a time.</summary>
+    /// <summary>The share sessions that this connection opened. Used by one request at a time.</summary>
     public Dictionary<(string? GroupId, string? MemberId), SplitShareSession> Shares { get; } = [];
 
-    /// <summary>Each call begins with another element, so that the brokers of a fetch take turns at being first.</summary>
+    /// <summary>Rotates a list one step further on each call, so that each broker of a fetch is served first in turn.</summary>
     public List<T> Rotate<T>(List<T> parts)
     {
         _rotation = (_rotation + 1) % Math.Max(parts.Count, 1);
         return [.. parts.Skip(_rotation), .. parts.Take(_rotation)];
     }
 
+    /// <summary>Starts a client request. Takes ownership of the frame.</summary>
     /// <param name="versions">The decoded frame if it is an ApiVersions request.</param>
     public RequestRun Start(PooledBuffer frame, ApiVersionsRequest? versions, RequestUsage? usage)
     {

@@ -18,19 +18,22 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Sorts the connections of a broker. One to a gateway listener gets a <see cref="GatewayClient"/>, and one from another node's gateway a
-/// <see cref="ForwardedConnection"/>. All others go straight to the table. Thread-safe.
+/// Dispatches a broker's requests by connection type: <see cref="GatewayClient"/> for gateway listeners, <see cref="ForwardedConnection"/>
+/// for other nodes' gateways, and the API table otherwise. Thread-safe.
 /// </summary>
 public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
 {
     private readonly ApiTable _table = node.Table;
 
-    /// <summary>The APIs for which a gateway knows the way. It closes the connection of a client that sends another.</summary>
+    /// <summary>The APIs that have a route. Any other API closes the client's connection.</summary>
     public static IEnumerable<ApiKey> RoutedApis => RouteTable.Keys;
 
     public (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection) => _table.Peek(frame, connection);
 
-    /// <summary>The greeting of a gateway counts too, because all its links come from one address.</summary>
+    /// <summary>
+    /// Checks whether a frame comes from a cluster node. A gateway handshake qualifies, because all upstream connections of a gateway share
+    /// one address.
+    /// </summary>
     public bool IsFromNode(PooledBuffer frame, Connection connection) =>
         !node.Settings.Gateway.Includes(connection.Listener)
         && (
@@ -63,7 +66,7 @@ public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
         };
     }
 
-    /// <summary>Null for another API, and for a request that the table will refuse.</summary>
+    /// <summary>Decodes an ApiVersions request. Returns null for other APIs and for invalid requests.</summary>
     private (RequestHeader Header, ApiVersionsRequest Request)? ReadApiVersions(PooledBuffer frame)
     {
         if (frame.Span is not [0, (byte)ApiKey.ApiVersions, ..])
@@ -77,7 +80,7 @@ public sealed class GatewayProtocol(GatewayNode node) : IClientProtocol
     }
 }
 
-/// <summary>The parts of a node that its gateway uses. Thread-safe.</summary>
+/// <summary>The node services and shared state that the gateway uses. Thread-safe.</summary>
 public sealed record GatewayNode(
     ApiTable Table,
     NodeRuntime Runtime,
@@ -93,7 +96,7 @@ public sealed record GatewayNode(
     GatewayFailpoints Failpoints
 )
 {
-    /// <summary>Users share these few, which bounds the memory beyond the budget.</summary>
+    /// <summary>The locks that permit a request to exceed the memory budget. Their fixed number bounds the excess.</summary>
     private readonly AsyncLock[] _overdraftTurns = [new(), new(), new(), new()];
 
     private readonly ConcurrentDictionary<NodeId, BrokerWatch> _watches = new();
@@ -106,7 +109,7 @@ public sealed record GatewayNode(
 
     internal AsyncLock OverdraftTurnOf(Principal user) => _overdraftTurns[KeyPartitioner.PartitionOf(user.Name, _overdraftTurns.Length)];
 
-    /// <summary>Null for a broker that is not registered.</summary>
+    /// <summary>Returns the watch of a broker's current registration; null if the broker is not registered.</summary>
     internal BrokerWatch? WatchOf(NodeId id) =>
         Metadata.Current.Brokers.TryGetValue(id, out var broker)
             ? _watches.AddOrUpdate(id, _ => new(this, broker), (_, known) => known.Broker.Epoch == broker.Epoch ? known : new(this, broker))

@@ -3,7 +3,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>The requests that are split by the leaders of their partitions.</summary>
+/// <summary>Routes the requests that are split by partition leader.</summary>
 internal static class LeaderRoutes
 {
     private const ErrorCode Lost = ErrorCode.NotLeaderOrFollower;
@@ -130,7 +130,7 @@ internal static class LeaderRoutes
             };
     }
 
-    /// <summary>An administrator aborts a hanging transaction with this (KIP-664).</summary>
+    /// <summary>Splits WriteTxnMarkers by leader. Administrators use it to abort hanging transactions (KIP-664).</summary>
     private static async Task<WriteTxnMarkersResponse?> WriteMarkersAsync(SplitCall<WriteTxnMarkersRequest, WriteTxnMarkersResponse> call)
     {
         var markers = call.Request.Markers.SelectMany(marker =>

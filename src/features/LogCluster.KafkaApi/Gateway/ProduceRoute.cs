@@ -8,7 +8,10 @@ namespace LogCluster.KafkaApi.Gateway;
 /// <summary>Splits a Produce by leader. Batches pass unchanged and in order, and are never sent twice.</summary>
 internal static class ProduceRoute
 {
-    /// <summary>Retriable, and leaves the outcome open. After NOT_LEADER_OR_FOLLOWER librdkafka would take a batch for unwritten.</summary>
+    /// <summary>
+    /// The error for a failed batch: retriable, with an unknown outcome. After NOT_LEADER_OR_FOLLOWER, librdkafka would assume that the
+    /// batch was not written.
+    /// </summary>
     private const ErrorCode Unknown = ErrorCode.NotEnoughReplicasAfterAppend;
 
     public static async Task<ProduceResponse?> RunAsync(SplitCall<ProduceRequest, ProduceResponse> call)
@@ -58,7 +61,7 @@ internal static class ProduceRoute
         }
     }
 
-    /// <summary>Takes the batches out of a part that could overtake an earlier one of their producer.</summary>
+    /// <summary>Removes and returns the batches of a part that could overtake an earlier batch.</summary>
     /// <param name="batches">Receives the batches whose outcome must be recorded.</param>
     private static IEnumerable<ProduceRequest.TopicProduceData> RemoveEarly(
         SplitCall<ProduceRequest, ProduceResponse> call,

@@ -3,10 +3,10 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Gateway;
 
-/// <summary>Says for each API of a broker which nodes serve it behind a gateway. Immutable.</summary>
+/// <summary>Maps each broker API to its gateway route. Immutable.</summary>
 internal static class RouteTable
 {
-    /// <summary>Any broker serves these from its metadata, or forwards them to the controller.</summary>
+    /// <summary>The APIs that any broker serves from its metadata or forwards to the controller.</summary>
     private static readonly ApiKey[] OfAnyBroker =
     [
         ApiKey.AddRaftVoter,
@@ -39,7 +39,7 @@ internal static class RouteTable
         ApiKey.UpdateFeatures,
     ];
 
-    /// <summary>Only nodes send these, and never to a gateway. They stay here, too.</summary>
+    /// <summary>The inter-broker APIs. Brokers never send them to a gateway, so they are served locally.</summary>
     private static readonly ApiKey[] OfNodes =
     [
         ApiKey.DeleteShareGroupState,
@@ -65,8 +65,8 @@ internal static class RouteTable
             : call.ServeHereAsync(call.Request);
 }
 
-/// <summary>The way of one API.</summary>
-/// <param name="Run">Null if the gateway's own node serves it.</param>
+/// <summary>The routing function of one API.</summary>
+/// <param name="Run">The function that serves a request; null if the local handler serves it unchanged.</param>
 internal sealed record Route(ApiKey Key, Delegate? Run)
 {
     public static Route Of<TRequest, TResponse>(Func<SplitCall<TRequest, TResponse>, Task<TResponse?>> run)

@@ -7,14 +7,14 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// Splits ShareFetch and ShareAcknowledge by leader. The leaders divide the client's limits among them, because records that they have
-/// locked cannot be left out. Acknowledgements for a lost session get NOT_LEADER_OR_FOLLOWER, and their records come again.
+/// Splits ShareFetch and ShareAcknowledge by leader. The client's limits are divided among the leaders, because acquired records cannot be
+/// dropped. Acknowledgements for a lost session get NOT_LEADER_OR_FOLLOWER, and their records are redelivered.
 /// </summary>
 internal static class ShareRoutes
 {
     private const ErrorCode Lost = ErrorCode.NotLeaderOrFollower;
 
-    /// <summary>A client that wants fewer records than it has leaders asks them in turns, and waits so long at each.</summary>
+    /// <summary>The wait per leader when a client requests fewer records than there are leaders, which are then polled in turn.</summary>
     private const int TurnMs = 50;
 
     public static async Task<ShareFetchResponse?> FetchAsync(SplitCall<ShareFetchRequest, ShareFetchResponse> call)
@@ -134,11 +134,11 @@ internal static class ShareRoutes
         return responses.Join(one => one.Responses, topic => topic.TopicId, topic => topic.Partitions);
     }
 
-    /// <summary>An error of a whole response that a new session at that broker would not mend, such as a denial.</summary>
+    /// <summary>Checks whether a top-level error must reach the client, because reopening the session would not fix it.</summary>
     private static bool IsForClient(ErrorCode? error) =>
         error is not (null or ErrorCode.ShareSessionNotFound or ErrorCode.InvalidShareSessionEpoch);
 
-    /// <summary>Tells each broker how its partitions have changed, by the client's wish or by an election.</summary>
+    /// <summary>Builds each broker's request, with the partitions that the client or a leader election has added or removed.</summary>
     private static List<Leg> Plan(SplitCall<ShareFetchRequest, ShareFetchResponse> call, SplitShareSession session, List<Entry> named)
     {
         var (read, entries) = (session.Partitions.ToLookup(LeaderOf), named.ToLookup(entry => LeaderOf(entry.Id)));
@@ -186,7 +186,7 @@ internal static class ShareRoutes
         NodeId LeaderOf(TopicIdPartition id) => call.LeaderOf(call.Image.FindTopic(id.TopicId), id.Partition);
     }
 
-    /// <summary>Returns how many ms the fetch may wait.</summary>
+    /// <summary>Divides the record and byte limits among the leaders. Returns the maximum wait in milliseconds.</summary>
     private static int DivideLimits(SplitCall<ShareFetchRequest, ShareFetchResponse> call, List<Leg> legs, int bytesMax)
     {
         var recordsMax = call.Node.Quotas.HasFetchDebt(call.Payer) ? 0 : Math.Max(call.Request.MaxRecords, 0);
@@ -254,8 +254,8 @@ internal static class ShareRoutes
         public bool Acknowledges => Batches.Count > 0;
     }
 
-    /// <summary>The way of one fetch to one broker.</summary>
-    /// <param name="WasOpen">False if this part opens the session there, and so cannot acknowledge.</param>
+    /// <summary>The part of a ShareFetch for one broker, with its session there.</summary>
+    /// <param name="WasOpen">Whether the session was already open. A request that opens it cannot acknowledge.</param>
     /// <param name="Named">The broker's partitions that the client has named.</param>
     private sealed record Leg(Part<ShareFetchRequest, ShareFetchResponse> Part, LeaderSession Session, bool WasOpen, List<Entry> Named)
     {

@@ -12,8 +12,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// One request on its way through the gateway. It places all parts by one image of the metadata. A part without a known leader stays here,
-/// where the handler checks the rights and knows the error. The call owns the frames of the responses until it is disposed.
+/// Splits, forwards and gathers one request, using a single metadata image. A part without a known leader is served locally, where the
+/// handler authorizes it and selects the error. The call owns the response frames until it is disposed.
 /// </summary>
 internal sealed class SplitCall<TRequest, TResponse>(
     GatewayClient gateway,
@@ -24,17 +24,17 @@ internal sealed class SplitCall<TRequest, TResponse>(
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>A fetch asks for only this part of its user's free memory, because others ask at the same time.</summary>
+    /// <summary>The divisor of a user's free memory that limits one fetch, which leaves room for concurrent fetches.</summary>
     private const int RoomParts = 8;
 
     private const int ShortageCheckMs = 100;
 
-    /// <summary>A call that waits for a slow broker then lets the next one exceed the budget.</summary>
+    /// <summary>How long one call may exceed the memory budget before the next call gets its turn.</summary>
     private const int OverdraftMsMax = 5_000;
 
     private readonly List<Task<BrokerResponse<TResponse>?>> _responses = [];
 
-    /// <summary>Closes with the disposal; null unless something waits for that.</summary>
+    /// <summary>Signals the disposal of the call; null unless something waits for it.</summary>
     private OffsetMonitor? _end;
 
     public GatewayClient Gateway => gateway;
@@ -47,13 +47,13 @@ internal sealed class SplitCall<TRequest, TResponse>(
 
     public MetadataImage Image { get; } = gateway.Node.Metadata.Current;
 
-    /// <summary>The client as the quotas for the whole request see it.</summary>
+    /// <summary>The client whose quotas are charged for the whole request.</summary>
     public Client Payer => context.Client with { IsPaid = false };
 
-    /// <summary>The memory for the responses of other brokers.</summary>
+    /// <summary>The user's memory budget for upstream responses.</summary>
     public MemoryBudget Budget => Node.Runtime.Budgets.GatewayParts.ShareOf(Context.Caller.Principal);
 
-    /// <summary>Lowers the client's limit of bytes to what its quota and the memory allow.</summary>
+    /// <summary>Lowers the client's byte limit to what its quota and the free memory allow.</summary>
     public int LimitBytes(int wantedBytes)
     {
         var roomBytes = Math.Min(gateway.Allowance.BytesMax, Math.Min(Budget.FreeBytes, Context.Connection.ResponseRoomBytes) / RoomParts);
@@ -76,11 +76,11 @@ internal sealed class SplitCall<TRequest, TResponse>(
             ? LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
             : Node.Self;
 
-    /// <summary>A part with its own copy of the request, in which the caller replaces what differs.</summary>
+    /// <summary>Creates the part for a broker, with a shallow copy of the request that the caller may modify.</summary>
     public Part<TRequest, TResponse> PartFor(NodeId broker) =>
         new(broker == Node.Self ? null : gateway.Links.To(broker), request.ShallowCopy());
 
-    /// <summary>One part for each broker that has entries. A request without any stays here.</summary>
+    /// <summary>Creates one part per broker that has entries. A request without entries is served locally.</summary>
     public List<Part<TRequest, TResponse>> Split<TEntry>(
         IEnumerable<(NodeId Broker, TEntry Entry)> entries,
         Action<TRequest, List<TEntry>> set
@@ -96,7 +96,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
         return parts.Count > 0 ? parts : [PartFor(Node.Self)];
     }
 
-    /// <summary>Sorts the partitions of a topic by their leaders, and makes an entry for each leader.</summary>
+    /// <summary>Groups the partitions of a topic by leader, and creates one entry per leader.</summary>
     public IEnumerable<(NodeId Broker, TEntry Entry)> ByLeader<TPartition, TEntry>(
         TopicImage? topic,
         List<TPartition> partitions,
@@ -106,7 +106,9 @@ internal sealed class SplitCall<TRequest, TResponse>(
 
     public Task<TResponse?> ServeHereAsync(TRequest part) => handler.ServeAsync(part, context).AsTask();
 
-    /// <summary>Completes when the part has left, with the wait for its response. That gives null if the link breaks.</summary>
+    /// <summary>
+    /// Forwards a part. The outer task completes when it is sent; the inner task returns the response, or null if the connection fails.
+    /// </summary>
     public Task<Task<BrokerResponse<TResponse>?>> ForwardAsync(Part<TRequest, TResponse> part)
     {
         // The gateway never retries: a second copy could duplicate or reorder records.
@@ -120,8 +122,8 @@ internal sealed class SplitCall<TRequest, TResponse>(
     }
 
     /// <summary>
-    /// Calls that each hold one response, and wait for memory for the next, would wait for each other. So of those that hold one, one call
-    /// of each user at a time may exceed the budget. Call it when all parts have been forwarded.
+    /// Prevents a deadlock between calls that each hold one response and wait for memory for another. One such call per user at a time may
+    /// exceed the budget. Call it after all parts have been forwarded.
     /// </summary>
     public void EnsureProgress(List<Part<TRequest, TResponse>> parts)
     {
@@ -154,7 +156,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
         }
     }
 
-    /// <summary>Runs the parts side by side, and sets their responses. The next request may start when all have left.</summary>
+    /// <summary>Runs the parts concurrently and stores their responses. The next request may start once all parts are sent.</summary>
     public async Task SendAsync(List<Part<TRequest, TResponse>> parts)
     {
         var ordered = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -187,14 +189,14 @@ internal sealed class SplitCall<TRequest, TResponse>(
     }
 
     /// <summary>Sends the parts, and returns their responses.</summary>
-    /// <param name="lost">Makes the response of a part whose broker did not give one.</param>
+    /// <param name="lost">Builds the error response for a part whose broker did not respond.</param>
     public async Task<List<TResponse>> GatherAsync(List<Part<TRequest, TResponse>> parts, Func<TRequest, TResponse> lost)
     {
         await SendAsync(parts);
         return parts.ConvertAll(part => part.Response ?? lost(part.Request));
     }
 
-    /// <summary>The responses of other brokers stay in their budget while the joined one would find no room in its own.</summary>
+    /// <summary>Waits for memory for the merged response. Until then, upstream responses stay charged to their own budget.</summary>
     public ValueTask WaitForMemoryAsync() => _responses.Count > 0 ? context.Connection.WaitForResponseMemoryAsync() : default;
 
     public void Dispose()
@@ -207,8 +209,8 @@ internal sealed class SplitCall<TRequest, TResponse>(
     }
 }
 
-/// <summary>The share of one broker in a request.</summary>
-/// <param name="link">Null for this node.</param>
+/// <summary>The portion of a request that one broker serves.</summary>
+/// <param name="link">The upstream connection; null for the local node.</param>
 internal sealed class Part<TRequest, TResponse>(UpstreamConnection? link, TRequest request)
     where TResponse : class
 {
@@ -218,11 +220,11 @@ internal sealed class Part<TRequest, TResponse>(UpstreamConnection? link, TReque
 
     public bool IsForwarded { get; set; }
 
-    /// <summary>Null until the broker has responded, and if it never does.</summary>
+    /// <summary>The broker's response; null while it is pending or if the request failed.</summary>
     public TResponse? Response { get; set; }
 }
 
-/// <summary>Makes one response of several. The first one takes the entries of the others.</summary>
+/// <summary>Merges responses by appending their entries to the first response.</summary>
 internal static class JoinedResponses
 {
     public static TResponse Join<TResponse, TEntry>(this List<TResponse> responses, Func<TResponse, List<TEntry>> entriesOf)
@@ -232,7 +234,7 @@ internal static class JoinedResponses
         return responses[0];
     }
 
-    /// <summary>Also gives each topic one entry, because some clients look at only one.</summary>
+    /// <summary>Merges responses into one entry per topic, because some clients ignore repeated topics.</summary>
     public static TResponse Join<TResponse, TTopic, TKey, TPartition>(
         this List<TResponse> responses,
         Func<TResponse, List<TTopic>> topicsOf,

@@ -4,24 +4,26 @@ using LogCluster.DeliveryEngine.Queues;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The share session of a client (KIP-932), which the gateway keeps as one session at each leader. Those have their own epochs, so a lost
-/// broker resets only its own. Used by one request at a time.
+/// A client's share session (KIP-932), mapped to one session per leader. Each leader session has its own epoch, so a broker failure resets
+/// only that session. Used by one request at a time.
 /// </summary>
 internal sealed class SplitShareSession
 {
-    /// <summary>Stock clients have one session on a connection.</summary>
+    /// <summary>The session limit per connection. Standard clients use one session.</summary>
     private const int SessionsMax = 8;
 
     private readonly SortedDictionary<NodeId, LeaderSession> _leaders = [];
     private int _nextEpoch;
 
-    /// <summary>The partitions that the client reads. Only those that exist get in.</summary>
+    /// <summary>The existing partitions that the client consumes.</summary>
     public SortedSet<TopicIdPartition> Partitions { get; } = [];
 
     /// <summary>The brokers that may hold records for the member.</summary>
     public IEnumerable<NodeId> Brokers => _leaders.Where(one => one.Value.IsOpen).Select(one => one.Key);
 
-    /// <summary>Begins the next request of a session, or opens one, with the errors that a broker has for that.</summary>
+    /// <summary>
+    /// Opens, advances or closes a session. Errors: SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
+    /// </summary>
     public static (ErrorCode Error, SplitShareSession? Session) Begin(GatewayClient client, (string?, string?) member, int epoch)
     {
         if (epoch == ShareSessions.OpenEpoch)
@@ -44,7 +46,7 @@ internal sealed class SplitShareSession
 
     public static int After(int epoch) => epoch == int.MaxValue ? 1 : epoch + 1;
 
-    /// <summary>The session at a broker. It has ended with its link, so a new link gets a new one.</summary>
+    /// <summary>Returns the session at a broker. A new upstream connection starts a new session.</summary>
     public LeaderSession At(NodeId broker, UpstreamConnection? link) =>
         _leaders.TryGetValue(broker, out var known) && known.Link == link ? known : _leaders[broker] = new(link);
 
@@ -56,7 +58,7 @@ internal sealed class SplitShareSession
 }
 
 /// <summary>The state of a share session at one broker.</summary>
-/// <param name="link">Null for this node.</param>
+/// <param name="link">The upstream connection; null for the local node.</param>
 internal sealed class LeaderSession(UpstreamConnection? link)
 {
     public UpstreamConnection? Link => link;
@@ -67,7 +69,7 @@ internal sealed class LeaderSession(UpstreamConnection? link)
 
     public List<TopicIdPartition> Partitions { get; set; } = [];
 
-    /// <summary>After a failure the next fetch opens the session again, which leaves the member's locks as they are.</summary>
+    /// <summary>Advances the epoch, or resets the session after a failure. Reopening it preserves the member's record locks.</summary>
     public void OnResponse(bool isServed) =>
         (NextEpoch, Partitions) = isServed ? (SplitShareSession.After(NextEpoch), Partitions) : (ShareSessions.OpenEpoch, []);
 }

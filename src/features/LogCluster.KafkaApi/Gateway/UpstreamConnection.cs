@@ -9,8 +9,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The connection of one client of the gateway to one other broker. It keeps the order of the calls, never repeats a request, and never
-/// connects again. Requests have no timeout here: <see cref="UpstreamConnections"/> disposes a link that hangs. Thread-safe.
+/// The connection (link) that carries one client's requests to one other broker. It preserves request order, and never retries or
+/// reconnects. Only produce requests time out here; <see cref="UpstreamConnections"/> closes it when the broker hangs or is fenced.
+/// Thread-safe.
 /// </summary>
 internal sealed partial class UpstreamConnection : IDisposable
 {
@@ -41,12 +42,13 @@ internal sealed partial class UpstreamConnection : IDisposable
     /// <summary>The pending coordinator and admin requests, which wait until the broker is fenced.</summary>
     private int _untilFencedCount;
 
-    /// <summary>Guards the next two. The response to the greeting may have to overdraw, too.</summary>
+    /// <summary>Guards the next two fields. The handshake response may also have to exceed the memory budget.</summary>
     private readonly Lock _overdrafts = new();
     private BrokerClient? _dialled;
     private bool _mayOverdraw;
 
-    /// <param name="client">Null makes a link that is broken from its start.</param>
+    /// <summary>Starts connecting to a broker.</summary>
+    /// <param name="client">The client to forward; null creates a connection that has already failed.</param>
     public UpstreamConnection(GatewayNode node, NodeId broker, ForwardedClient? client)
     {
         _node = node;
@@ -61,24 +63,24 @@ internal sealed partial class UpstreamConnection : IDisposable
 
     public bool IsBroken => _ended.IsCancellationRequested || _connection is { IsBroken: true };
 
-    /// <summary>The broker has accepted the client, even if the link has broken since.</summary>
+    /// <summary>Whether the handshake succeeded, even if the connection has failed since.</summary>
     public bool WasOpened => _connection is not null;
 
-    /// <summary>The broker is fenced, or has started again.</summary>
+    /// <summary>Whether the broker is unknown, fenced or has restarted.</summary>
     public bool IsOutdated =>
         _broker is null
         || _node.Metadata.Current.Brokers.GetValueOrDefault(_broker.Id) is not { IsFenced: false } now
         || now.Epoch != _broker.Epoch;
 
-    /// <summary>A fetch whose response came too late for its client. The link gets no other until it has ended.</summary>
+    /// <summary>The pending fetch that missed its client response. No other fetch is sent until it completes.</summary>
     public Task LateFetch { get; set; } = Task.CompletedTask;
 
-    /// <summary>How long the broker took for the last fetch that was hurried.</summary>
+    /// <summary>How long the broker took to respond after the last request for early completion.</summary>
     public TimeSpan FetchDelay { get; set; }
 
     /// <summary>
-    /// Completes when the request's bytes are no longer needed, with the wait for the response. That gives null if the link breaks, or
-    /// no response is expected.
+    /// Sends a request. The outer task completes when its bytes may be released. The inner task returns the response, or null if the
+    /// connection fails or no response is expected.
     /// </summary>
     public async Task<Task<BrokerResponse<TResponse>?>> SendAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
@@ -138,7 +140,9 @@ internal sealed partial class UpstreamConnection : IDisposable
         }
     }
 
-    /// <summary>Ends the link if its broker hangs, and the partitions of other brokers have to wait for it. Call it at intervals.</summary>
+    /// <summary>
+    /// Closes the connection if a hanging broker blocks a fail-fast request and no write is pending. Call it periodically.
+    /// </summary>
     public void EndIfHanging(CancellationToken clientLeft)
     {
         if (_watch is null || Volatile.Read(ref _failFastCount) == 0)
@@ -148,10 +152,12 @@ internal sealed partial class UpstreamConnection : IDisposable
             Dispose();
     }
 
-    /// <summary>Has the broker respond to its waiting fetch now. Without one, this is only a sign of life.</summary>
+    /// <summary>Tells the broker to complete its waiting fetch. If no fetch is waiting, this acts as a heartbeat.</summary>
     public void CompleteFetchNow() => SignalAsync(new()).OnFailure(_node.Report);
 
-    /// <summary>Ends the link, and tells the broker that no node is to blame. Deliveries of its queues then count as attempts.</summary>
+    /// <summary>
+    /// Reports that the client disconnected, and closes the connection. Unacknowledged deliveries then count as attempts.
+    /// </summary>
     public async Task LeaveAsync()
     {
         using (_node.Time.CreateTimer(_ => Dispose(), null, CloseTimeout, Timeout.InfiniteTimeSpan))

@@ -8,16 +8,18 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Gateway;
 
 /// <summary>
-/// The links of one client connection. They open when first needed, and end with it, or when their broker hangs or is fenced. A client
-/// knows no other broker to turn to. So if this node stays cut off, it closes the connection, and the balancer may choose another.
-/// Thread-safe.
+/// Manages the upstream connections of one client connection. They open on demand, and close with the client or when their broker hangs or
+/// is fenced. If this node stays isolated, it disconnects the client so that the load balancer can select another node. Thread-safe.
 /// </summary>
 internal sealed partial class UpstreamConnections(GatewayNode node, Connection connection)
 {
     private static readonly TimeSpan ReviewInterval = ShareSessions.GatewaySilenceMax / 2;
     private static readonly TimeSpan ReconnectPause = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Longer than the controller needs to fence a dead broker, and half of the clients' default timeout.</summary>
+    /// <summary>
+    /// How long this node may be isolated before it disconnects the client: longer than fencing takes, and half of the default client
+    /// request timeout.
+    /// </summary>
     private static readonly TimeSpan TroubleMax = TimeSpan.FromSeconds(15);
 
     private readonly Lock _lock = new();
@@ -25,13 +27,18 @@ internal sealed partial class UpstreamConnections(GatewayNode node, Connection c
     private readonly OffsetMonitor _end = new(node.Time);
     private bool _isEnded;
 
-    /// <summary>False for a tool whose connection passes whole. That has at most one link, and ends with it.</summary>
+    /// <summary>
+    /// Whether requests are split. If not, there is at most one upstream connection, whose failure disconnects the client.
+    /// </summary>
     public bool IsSplit { get; set; } = true;
 
-    /// <summary>The client may hold locks. Their leaders blame it for an expiry only while they hear from the gateway.</summary>
+    /// <summary>
+    /// Whether the client may hold record locks. The gateway then sends heartbeats, because leaders count an expired lock as a delivery
+    /// attempt only while the gateway is responsive.
+    /// </summary>
     public bool HasShareSession { get; set; }
 
-    /// <summary>Returns the link to a broker. A broken one is replaced, unless it has just failed to open.</summary>
+    /// <summary>Returns the connection to a broker. A failed connection is replaced, after a backoff if it never opened.</summary>
     public UpstreamConnection To(NodeId broker)
     {
         lock (_lock)
@@ -46,7 +53,7 @@ internal sealed partial class UpstreamConnections(GatewayNode node, Connection c
         }
     }
 
-    /// <summary>Watches the links until the connection ends, and then ends them. Call it once.</summary>
+    /// <summary>Monitors the upstream connections until the client disconnects, and then closes them. Call it once.</summary>
     public async Task RunAsync()
     {
         using var closing = connection.Closing.Register(_end.Close);
@@ -86,7 +93,7 @@ internal sealed partial class UpstreamConnections(GatewayNode node, Connection c
         _end.Close();
     }
 
-    /// <summary>Ends the links to hanging and fenced brokers. Returns what this node cannot reach; null if all is well.</summary>
+    /// <summary>Closes connections to hanging and fenced brokers. Returns the name of an unreachable peer, or null.</summary>
     private string? Review()
     {
         var trouble = IsSplit && node.Gate.IsInDoubt ? "the active controller" : null;
