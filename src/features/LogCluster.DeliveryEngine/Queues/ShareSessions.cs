@@ -13,8 +13,8 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
 /// The only way by which a client takes records from a queue and acknowledges them, whatever its protocol: it has a session (KIP-932), and
-/// each of its requests is a <see cref="ShareRound"/>. A session is identified by group, member and principal, so any connection may use it.
-/// It ends with its final request, or with the connection that opened it. Thread-safe.
+/// each of its requests is a <see cref="ShareRound"/>. A session is identified by group, member and principal, so any connection may
+/// use it. It ends with its final request, or with the connection that opened it. Thread-safe.
 /// </summary>
 public sealed class ShareSessions(RecordContext node, SharePartitionTable queues, MetadataCache metadata, LiveConfig config)
 {
