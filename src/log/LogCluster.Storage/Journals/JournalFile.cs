@@ -44,6 +44,8 @@ internal sealed class JournalFile(string path)
         HasTruncations |= end.IsTruncated;
     }
 
+    public void Forget(IJournaledLog log) => _ends.Remove(log);
+
     /// <param name="firstFrame">The number of the first frame in the file.</param>
     /// <param name="syncMarker">The first bytes of each frame. The file name stores it, so it survives damaged content.</param>
     public static string PathOf(string directory, long firstFrame, int syncMarker) =>

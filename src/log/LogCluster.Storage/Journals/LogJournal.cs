@@ -247,6 +247,13 @@ public sealed class LogJournal : IDisposable
         }
     }
 
+    /// <summary>Drops the references to a deleted log. A quiet journal keeps its file, and would keep the log in memory with it.</summary>
+    internal void Forget(IJournaledLog log)
+    {
+        lock (_files)
+            _files.ForEach(file => file.Forget(log));
+    }
+
     /// <summary>Notifies the logs of which more is durable now, and starts writing their segments.</summary>
     public void Notify()
     {

@@ -101,6 +101,7 @@ public sealed class JournalLink : IJournaledLog
     {
         lock (_log.Sync)
             _tail?.Truncate(0);
+        _journal?.Forget(this);
     }
 
     /// <summary>The batches of the log go to the journal from now on. Under the lock of the log.</summary>
