@@ -40,6 +40,28 @@ public sealed class AmqpMemoryTests
         });
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_worker_keeps_its_turn_for_memory_while_the_queue_leader_is_slow(int node)
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(node, async worker =>
+        {
+            await worker.FillAsync(await worker.DeclareAsync("scans"), Large);
+            var budget = cluster.Node(node).Budgets!.AmqpDeliveries;
+            var allBytes = budget.LimitBytes + budget.OverdraftBytes;
+            budget.Charge(allBytes);
+            await worker.ConsumeAsync("scans", prefetch: 1);
+            await cluster.Delay(Moment);
+            var nextInLine = budget.AcquireAsync(allBytes);
+            cluster.World.Links.Quality = new(DelayMsMin: 150, DelayMsMax: 150, LossPercent: 0);
+            budget.Release(allBytes);
+            Assert.Equal(Large.Length, (await worker.NextAsync()).Content!.Body.Length);
+            await nextInLine;
+        });
+    }
+
     [Fact]
     public void A_client_that_leaves_while_it_waits_for_memory_leaves_nothing_in_the_budget()
     {

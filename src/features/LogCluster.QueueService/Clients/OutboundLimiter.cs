@@ -17,9 +17,18 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     /// <summary>Credit is this part of the free memory, so that ordinary reports fit.</summary>
     private const int CreditParts = 32;
 
-    /// <summary>A reservation ends soon, because its queue may be empty by now. Each further refusal doubles its time.</summary>
+    /// <summary>
+    /// A reservation ends soon after the queue leader has responded, because the queue may be empty by now. Each further refusal doubles
+    /// its time. If it ended before its message arrived, the consumer would lose its turn to all others that wait for memory.
+    /// </summary>
     private const int ReservationMsMin = 100;
     private const int ReservationDoublingsMax = 5;
+
+    /// <summary>A busy leader needs additional time to read and send a large message.</summary>
+    private const int ReservationBytesPerMs = 8 << 10;
+
+    /// <summary>A leader that does not respond must not tie up the memory for long.</summary>
+    private const int LeaderResponseMsMax = 5_000;
 
     private const int CheckIntervalMs = 5_000;
 
@@ -34,7 +43,7 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
 
     private readonly Lock _lock = new();
     private readonly Queue<(Attachment Attachment, int Bytes)> _refused = new();
-    private readonly List<(Attachment Attachment, int Bytes, long EndMs)> _reservations = [];
+    private readonly List<(Attachment Attachment, int Bytes, long EndMs, bool AwaitsLeader)> _reservations = [];
 
     /// <summary>Of reports, reservations and unsent frames.</summary>
     private long _heldBytes;
@@ -151,7 +160,14 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     {
         for (var i = _reservations.Count - 1; i >= 0; i--)
         {
-            var (attachment, _, endMs) = _reservations[i];
+            var (attachment, bytes, endMs, awaitsLeader) = _reservations[i];
+            if (awaitsLeader && attachment is { WaitsForRoom: false, IsKnown: true })
+            {
+                var doublings = Math.Clamp(attachment.RefusalCount - 1, 0, ReservationDoublingsMax);
+                endMs = session.Node.MonotonicMs + (ReservationMsMin << doublings) + (bytes / ReservationBytesPerMs);
+                _reservations[i] = (attachment, bytes, endMs, AwaitsLeader: false);
+            }
+
             if (attachment.HasEnded || endMs <= session.Node.MonotonicMs)
                 _ = TakeReservation(attachment);
             else
@@ -206,8 +222,7 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     private void ReserveNext()
     {
         var (attachment, bytes) = _refused.Dequeue();
-        var endMs = session.Node.MonotonicMs + (ReservationMsMin << Math.Clamp(attachment.RefusalCount - 1, 0, ReservationDoublingsMax));
-        _reservations.Add((attachment, bytes, endMs));
+        _reservations.Add((attachment, bytes, session.Node.MonotonicMs + LeaderResponseMsMax, AwaitsLeader: true));
         _heldBytes += bytes;
         attachment.Resume();
     }
