@@ -176,6 +176,30 @@ public sealed class AmqpRightsTests : IDisposable
             }
         );
 
+    [Theory]
+    [InlineData(100, 60, false)]
+    [InlineData(30, 30, false)]
+    [InlineData(30, 30, true)]
+    public void A_TTL_spares_only_the_messages_that_fit_the_prefetch_of_a_slowed_consumer(int prefetch, int expected, bool isTemporary) =>
+        Run(
+            async (shop, admin) =>
+            {
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "consumer_byte_rate", 1_000), 1));
+                await shop.ConsumeAsync(
+                    await admin.DeclareAsync("now", new() { ["x-message-ttl"] = 0 }, autoDelete: isTemporary),
+                    prefetch
+                );
+                await _broker.Delay(TimeSpan.FromSeconds(1));
+                await admin.FillAsync("now", Enumerable.Repeat(new string('x', 1_000), 60));
+                await _broker.Delay(TimeSpan.FromSeconds(2));
+                // These acknowledgements make room only after the other messages have expired.
+                var count = 0;
+                for (; await shop.NextAsync(TimeSpan.FromSeconds(30)) is { } delivery; count++)
+                    shop.Ack(delivery);
+                Assert.Equal((expected, 0), (count, await admin.CountAsync("now")));
+            }
+        );
+
     [Fact]
     public void A_dead_letter_waits_until_its_revoked_way_is_declared_again() =>
         Run(

@@ -33,6 +33,12 @@ public sealed class ConsumerHolds
     public long ReservedCount { get; set; }
 
     /// <summary>
+    /// Since when a consumer has had room in its prefetch, on the wall clock; <see cref="long.MaxValue"/> if none has. A record that had
+    /// not expired by then waits for that consumer. The driver sets this.
+    /// </summary>
+    public long RoomSinceMs { get; set; } = long.MaxValue;
+
+    /// <summary>
     /// Until then, on the monotonic clock, consumers may claim the records of a former leader. Such a record is neither given up nor given
     /// to another holder before.
     /// </summary>

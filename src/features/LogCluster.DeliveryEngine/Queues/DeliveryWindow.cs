@@ -44,6 +44,9 @@ public sealed class DeliveryWindow
     /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
     private const int ArrivalMs = 1_000;
 
+    /// <summary>Limits the wait of an expired record for a busy consumer, because no record behind it can expire meanwhile.</summary>
+    private const int ReservationMsMax = 120_000;
+
     private readonly QueueFailpoints _rules;
     private readonly IQueueObserver _observer;
     private readonly Backlog _backlog;
@@ -165,7 +168,7 @@ public sealed class DeliveryWindow
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
     /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
-    public long NextExpiryMs => Head is { } record ? ExpiryOf(record) : long.MaxValue;
+    public long NextExpiryMs => Head is { } record ? ExpiryOf(record, Consumers.RoomSinceMs) : long.MaxValue;
 
     /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
     public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
@@ -224,7 +227,11 @@ public sealed class DeliveryWindow
     public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
 
     /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
-    public OpenRecord? NextAvailable()
+    public OpenRecord? NextAvailable() => NextAvailable(Consumers.RoomSinceMs);
+
+    /// <summary>The same for one holder, which must not get a record that expired before it had room.</summary>
+    /// <param name="roomSinceMs">On the wall clock; <see cref="long.MaxValue"/> for a holder without a prefetch.</param>
+    public OpenRecord? NextAvailable(long roomSinceMs)
     {
         while (Head is { } record && !Consumers.MayStillClaim(record))
         {
@@ -234,7 +241,7 @@ public sealed class DeliveryWindow
                 BeginArchiving(record, DeathReason.Due);
             else if (!HasAttemptsLeft(record))
                 BeginArchiving(record, DeathReason.DeliveryLimit);
-            else if (IsExpired(record))
+            else if (ExpiryOf(record, roomSinceMs) <= _wallClockMs)
                 BeginArchiving(record, DeathReason.Expired);
             else
                 return record;
@@ -500,16 +507,18 @@ public sealed class DeliveryWindow
 
     private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
 
-    private bool IsExpired(OpenRecord record) => ExpiryOf(record) <= _wallClockMs;
+    private bool IsExpired(OpenRecord record) => ExpiryOf(record, roomSinceMs: long.MaxValue) <= _wallClockMs;
 
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
-    private long ExpiryOf(OpenRecord record)
+    private long ExpiryOf(OpenRecord record, long roomSinceMs)
     {
         var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
         var startMs = record.Facts.TimestampMs;
-        return SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ArrivalMs - startMs
-            ? long.MaxValue
-            : startMs + ttlMs + (Consumers.IsWaiting ? ArrivalMs : 0);
+        if (SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ReservationMsMax - startMs)
+            return long.MaxValue;
+        var expiryMs = startMs + ttlMs;
+        var isReserved = roomSinceMs <= expiryMs && record is { DeliveryCount: 0, WasReturned: false };
+        return isReserved ? expiryMs + ReservationMsMax : expiryMs + (Consumers.IsWaiting ? ArrivalMs : 0);
     }
 
     /// <summary>A range says only that a former leader has given the record up.</summary>

@@ -43,6 +43,8 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
     /// <summary>The count up to which its prefetch has room, also while it takes no more bytes.</summary>
     public long ReservedMax { get; set; }
 
+    public PrefetchRoom Room { get; } = new();
+
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 
     /// <summary>Its place among those that take turns.</summary>

@@ -80,6 +80,11 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         return Math.Min(count, countMax);
     }
 
+    /// <summary>The consumers that may get messages: all, or the single active one.</summary>
+    public IEnumerable<QueueConsumer> Active => hasSingleActive ? _byAge.Where(IsActive) : _byAge;
+
+    public bool IsActive(QueueConsumer consumer) => !hasSingleActive || consumer == _active;
+
     /// <summary>Corrects a charge, because a message had another size than was expected, or could not be sent.</summary>
     public void Correct(QueueConsumer consumer, int count, long bytes)
     {

@@ -49,6 +49,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private bool _rereadsAfterDownload;
     private long _patienceEndMs = long.MaxValue;
 
+    /// <summary>The lowest <see cref="PrefetchRoom.SinceMs"/>, or less. <see cref="ExpireUnreserved"/> raises it.</summary>
+    private long _roomSinceMs = long.MaxValue;
+
     public int ConsumerCount => _turns.Count;
 
     /// <summary>At the last dispatch a consumer had credit for a message, but the delivery mark was not stored yet.</summary>
@@ -95,6 +98,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 continue;
             consumer.Limit = (credit.CountMax, credit.BytesMax);
             consumer.ReservedMax = credit.ReservedMax;
+            TrackRoom(consumer);
             if (consumer.HasCredit)
                 _turns.Line(consumer);
         }
@@ -118,6 +122,25 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         window.Consumers.ReservedCount = window.Settings is { Length: not null, IsHeld: false }
             ? _turns.CountReserved(window.ReadyCount)
             : 0;
+
+    /// <summary>Expires the first messages if no consumer had room for them in time. True if any has expired.</summary>
+    public bool ExpireUnreserved(DeliveryWindow window)
+    {
+        if (window.NextExpiryMs == long.MaxValue)
+            return false;
+        var head = window.NextAvailable();
+        _roomSinceMs = long.MaxValue;
+        foreach (var consumer in _turns.Active)
+        {
+            if (window.Settings.IsHeld)
+                consumer.Room.Resize(0, node.Runtime.WallClockMs);
+            else
+                TrackRoom(consumer);
+        }
+
+        window.Consumers.RoomSinceMs = _roomSinceMs;
+        return window.NextAvailable() != head;
+    }
 
     /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
     public GetOutcome TryGet(QueueUpdate request)
@@ -217,6 +240,14 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             SendReports(links);
     }
 
+    private void TrackRoom(QueueConsumer consumer)
+    {
+        if (!_turns.IsActive(consumer))
+            return;
+        consumer.Room.Resize(consumer.ReservedMax - consumer.Sent.Count, node.Runtime.WallClockMs);
+        _roomSinceMs = Math.Min(_roomSinceMs, consumer.Room.SinceMs);
+    }
+
     private long IfAhead(long monotonicMs) => monotonicMs > node.MonotonicMs ? monotonicMs : long.MaxValue;
 
     private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
@@ -225,6 +256,15 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         channel.Open = default;
         var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
         var lost = channel.Unacknowledged.Except(held.Concat(update.Settled.Where(channel.IsNew).Select(one => one.Offset))).ToList();
+        // With several consumers on the channel, it is unknown whose deliveries were lost.
+        if (channel.Consumers.Count == 1)
+        {
+            var room = channel.Consumers.Values.First().Room;
+            room.Restore(lost.Count);
+            _roomSinceMs = Math.Min(_roomSinceMs, room.SinceMs);
+            _ = store.Drive(window => window.Consumers.RoomSinceMs = _roomSinceMs);
+        }
+
         Settle(channel, lost.Select(offset => (offset, Settlement.Unseen)));
         _ = store.Drive(window =>
         {
@@ -279,6 +319,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         WaitsForMark = false;
         FollowDownload();
         window.Consumers.Exist = ConsumerCount > 0;
+        window.Consumers.RoomSinceMs = _roomSinceMs;
         var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
         var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
         if (count == 0 && _turns.HasLine && MayDeliver(window) && window.ReadyCount > 0)
@@ -293,6 +334,14 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             WaitsForMark = !window.Consumers.TryReserve(record);
             if (WaitsForMark || _turns.Next(record.Facts.SizeBytes) is not { } consumer)
                 break;
+            if (window.NextAvailable(consumer.Room.SinceMs) != record)
+            {
+                // The message had expired before this consumer had room for it.
+                _turns.Correct(consumer, -1, -record.Facts.SizeBytes);
+                return true;
+            }
+
+            consumer.Room.Use();
             Deliver(window, record, consumer.Channel, consumer);
             (last, bytes) = (record, bytes - record.Facts.SizeBytes);
         }
@@ -308,8 +357,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         if (!MayDeliver(window))
             return GetOutcome.Answered;
         var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
-        if (window.NextAvailable() is not { } record)
-            return hasMore ? GetOutcome.MustReadOn : GetOutcome.Answered;
+        var head = window.NextAvailable();
+        if (window.NextAvailable(roomSinceMs: long.MaxValue) is not { } record)
+            return hasMore || head is not null ? GetOutcome.MustReadOn : GetOutcome.Answered;
         if (!window.Consumers.TryReserve(record))
             return GetOutcome.WaitsForMark;
         Deliver(window, record, channel, consumer: null);

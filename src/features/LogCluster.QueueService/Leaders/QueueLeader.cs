@@ -375,6 +375,7 @@ internal sealed class QueueLeader
     private bool EnforceLimits(DeliveryWindow window)
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
+        hasMore |= _consumers.ExpireUnreserved(window);
         // A message that a consumer has credit for takes no room.
         _consumers.Reserve(window);
         var hasDropped = !_consumers.WaitsForMark && window.DropSurplus();

@@ -1,0 +1,67 @@
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// Tracks since when each free slot of a consumer's prefetch has been free. RabbitMQ fills such a slot at once. Here the message stays in
+/// its queue while the consumer is busy, and must not expire there. Times are on the wall clock. Not thread-safe.
+/// </summary>
+internal sealed class PrefetchRoom
+{
+    /// <summary>Further slots join the newest run, which then counts as younger than it is.</summary>
+    private const int RunsMax = 16;
+
+    private readonly List<(long Count, long SinceMs)> _runs = [];
+    private long _count;
+    private long _lastUsedSinceMs = long.MaxValue;
+
+    /// <summary>When the oldest slot became free; <see cref="long.MaxValue"/> without one.</summary>
+    public long SinceMs => _runs.Count > 0 ? _runs[0].SinceMs : long.MaxValue;
+
+    /// <summary>Sets the number of free slots. Additional slots are free from now on.</summary>
+    public void Resize(long count, long wallClockMs)
+    {
+        var added = count - _count;
+        if (added <= 0)
+        {
+            RemoveOldest(-added);
+            return;
+        }
+
+        if (_runs.Count < RunsMax)
+            _runs.Add((added, wallClockMs));
+        else
+            _runs[^1] = (_runs[^1].Count + added, wallClockMs);
+        _count = count;
+    }
+
+    /// <summary>Fills the oldest slot with a delivery.</summary>
+    public void Use()
+    {
+        _lastUsedSinceMs = SinceMs;
+        RemoveOldest(1);
+    }
+
+    /// <summary>Frees the slots of the last deliveries, which have not reached the client.</summary>
+    public void Restore(int count)
+    {
+        if (count == 0 || _lastUsedSinceMs == long.MaxValue)
+            return;
+        if (_runs.Count < RunsMax)
+            _runs.Insert(0, (count, _lastUsedSinceMs));
+        else
+            _runs[0] = (_runs[0].Count + count, SinceMs);
+        _count += count;
+    }
+
+    private void RemoveOldest(long count)
+    {
+        while (count > 0 && _runs is [var oldest, ..])
+        {
+            var removed = Math.Min(count, oldest.Count);
+            (count, _count) = (count - removed, _count - removed);
+            if (removed == oldest.Count)
+                _runs.RemoveAt(0);
+            else
+                _runs[0] = (oldest.Count - removed, oldest.SinceMs);
+        }
+    }
+}
