@@ -153,6 +153,7 @@ public static class EventIds
     public const int InvalidFrame = 6003;
     public const int AmqpListening = 6004;
     public const int AmqpClientFailed = 6005;
+    public const int AmqpNodeIsolated = 6009;
     public const int GatewayRefused = 6020;
     public const int GatewayCutOff = 6021;
     public const int ClientStranded = 6022;

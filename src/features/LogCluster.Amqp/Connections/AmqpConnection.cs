@@ -238,6 +238,8 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
 
         var checkAtMs =
             stuckSinceMs == long.MaxValue && Reader.ContentDueMs == long.MaxValue ? long.MaxValue : monotonicMs + CheckIntervalMs;
+        if (stuckSinceMs != long.MaxValue && stuckSinceMs + BlockedAfterMs > monotonicMs)
+            checkAtMs = Math.Min(checkAtMs, stuckSinceMs + BlockedAfterMs);
         _session.Alarm.WakeBy(Math.Min(checkAtMs, Math.Min(_heartbeatAtMs, _disconnectAtMs)));
     }
 
@@ -264,8 +266,9 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         Node.Metrics?.Blocked.Add(isBlocked ? 1 : -1);
         if (!_session.Terms.TakesBlocks)
             return;
+        var reason = _session.Topology.HasLease ? "low on memory, disk space, replicas or quota" : "no contact with the topology leader";
         if (isBlocked)
-            _session.Output.Method(0, MethodId.ConnectionBlocked).Text("low on memory, disk space, replicas or quota").End();
+            _session.Output.Method(0, MethodId.ConnectionBlocked).Text(reason).End();
         else
             _session.Output.Method(0, MethodId.ConnectionUnblocked).End();
     }

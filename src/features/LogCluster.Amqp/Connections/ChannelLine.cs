@@ -19,6 +19,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
     private bool _isRunning;
     private bool _awaitsCloseOk;
     private bool _hasNewSettlements;
+    private int _unroutedPublishCount;
 
     /// <summary>The error with which the channel closes, as soon as its running method has ended.</summary>
     private AmqpException? _failure;
@@ -33,10 +34,20 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
     public bool IsClosed => _open is null && !_isRunning && (!_awaitsCloseOk || session.IsEnding);
 
     /// <summary>It must be flushed in each turn.</summary>
-    public bool HasWork => _open is { Consumers.HasWork: true } or { Replies.HasWork: true } || PublishWaitsSinceMs != long.MaxValue;
+    public bool HasWork =>
+        _open is { Consumers.HasWork: true } or { Replies.HasWork: true }
+        || _unroutedPublishCount > 0
+        || PublishWaitsSinceMs != long.MaxValue;
 
-    /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
-    public long PublishWaitsSinceMs => _open?.Publisher.WaitingSinceMs ?? long.MaxValue;
+    /// <summary>
+    /// Since when publishes have waited for their queues or for a routing lease, on the monotonic clock; <see cref="long.MaxValue"/> if
+    /// none waits.
+    /// </summary>
+    public long PublishWaitsSinceMs =>
+        Math.Min(
+            _open?.Publisher.WaitingSinceMs ?? long.MaxValue,
+            _unroutedPublishCount > 0 && !session.Topology.HasLease ? session.Topology.LeaseStartMs : long.MaxValue
+        );
 
     public FrameWriter Method(MethodId id) => session.Output.Method(number, id);
 
@@ -85,7 +96,10 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
     {
         _methods.Enqueue(method);
         _hasNewSettlements |= method is ClientMethod.Settle;
+        _unroutedPublishCount += method is ClientMethod.Publish ? 1 : 0;
         Run();
+        if (_unroutedPublishCount > 0)
+            Touch();
     }
 
     /// <summary>Runs the methods that wait. If the connection is ending, it then closes the channel.</summary>
@@ -152,6 +166,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
                 connection.OnFailure(e);
             }
 
+            _unroutedPublishCount -= method is ClientMethod.Publish ? 1 : 0;
             if (method is not null)
                 connection.Release(method);
             Touch();

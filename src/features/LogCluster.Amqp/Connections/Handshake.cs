@@ -180,7 +180,9 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     {
         try
         {
-            await new VirtualHostPermissions(await openFrontend(), connection.Caller).RequireToOpenAsync(virtualHost, connection.Closing);
+            var frontend = await openFrontend();
+            frontend.Isolation.ThrowIfIsolated();
+            await new VirtualHostPermissions(frontend, connection.Caller).RequireToOpenAsync(virtualHost, connection.Closing);
         }
         catch (AmqpException e)
         {

@@ -15,6 +15,8 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
     public Registry<ILinkReceiver> Addresses { get; } = new();
 
     public Registry<IOpenConnection> Connections { get; } = new();
+
+    public IsolationMonitor Isolation { get; } = new(Node, Topology);
 }
 
 /// <summary>A connection, as other threads see it.</summary>

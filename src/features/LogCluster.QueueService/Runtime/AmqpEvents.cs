@@ -69,6 +69,14 @@ public static partial class AmqpEvents
     public static partial void LogAmqpPeerRunsKafka(this ILogger logger, NodeId broker);
 
     [LoggerMessage(
+        EventId = EventIds.AmqpNodeIsolated,
+        Level = LogLevel.Warning,
+        Message = "Closing all AMQP connections and rejecting new ones: this node has had neither a controller nor a routing lease "
+            + "for broker.session.timeout.ms. Check the network and the other nodes"
+    )]
+    public static partial void LogAmqpNodeIsolated(this ILogger logger);
+
+    [LoggerMessage(
         EventId = EventIds.RabbitInstallationIncomplete,
         Level = LogLevel.Warning,
         Message = "The start leaves a part of RabbitMQ's settings undone: {Reason}"
