@@ -48,9 +48,9 @@ public sealed class QueueNode : ILinkReceiver
         _node = node;
         _links = new(node, router, this);
         _provisioner = new(node, _links, router);
-        _topologyLeader = new(node, _provisioner);
-        _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         var topology = new TopologyCache(node, _links, OnQueueDeleted, OnOptionsChanged);
+        _topologyLeader = new(node, _provisioner, topology);
+        _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         _frontend = new(node, topology, _links, new(topology, _links, node));
         _leaders = new(topology, _provisioner, _frontend.Writers, _links, node);
         _cleaner = new(topology, node);
@@ -92,6 +92,7 @@ public sealed class QueueNode : ILinkReceiver
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP leaders", () => RepeatAsync(StartLeadersAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clean-up", () => RepeatAsync(TidyAsync)));
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP clock", _leaders.WatchAsync));
+        _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP isolation", () => _frontend.Isolation.RunAsync(_frontend.Connections)));
         _cleaner.Start();
     }
 

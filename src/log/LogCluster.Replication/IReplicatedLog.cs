@@ -25,9 +25,10 @@ public interface IReplicatedLog
     bool TakesAppends => true;
 
     /// <summary>
-    /// False while this node leads and no other replica in sync has fetched for a while. Then another node may lead by now.
+    /// True if another node may have replaced this leader unnoticed: it has no leader lease, and has lost contact with the controller or
+    /// with all in-sync followers.
     /// </summary>
-    bool HasFollowerContact => true;
+    bool MayBeDeposed => false;
 
     long LogStartOffset { get; }
 

@@ -71,6 +71,7 @@ internal sealed class NodeServices
 
         replicas.Tiering?.Open(ProduceOver, Topics, settings.MakesItsOwnCluster);
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
+        replicas.Replication.UseGate(Gate);
         Listeners = new(runtime, Gate, Quotas);
         replicas.Schemas.Open(
             (reads, calls) =>

@@ -258,7 +258,7 @@ internal abstract class ForwardingLog(IReplicatedLog log) : IReplicatedLog
 
     public bool TakesAppends => log.TakesAppends;
 
-    public bool HasFollowerContact => log.HasFollowerContact;
+    public bool MayBeDeposed => log.MayBeDeposed;
 
     public long LogStartOffset => log.LogStartOffset;
 

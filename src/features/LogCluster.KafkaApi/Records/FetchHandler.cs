@@ -1,6 +1,8 @@
+using System.Runtime.CompilerServices;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Networking;
 using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
@@ -32,6 +34,8 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
     /// </summary>
     private const int PipelinedMax = 2;
 
+    private readonly ConditionalWeakTable<Connection, FollowerResponses> _followers = [];
+
     public override bool IsPipelined => true;
 
     protected override Admission Authorize(FetchRequest request, RequestContext context) => CheckedByHandler;
@@ -57,10 +61,13 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         try
         {
             var options = OptionsOf(request, context) with { HasSession = session is not null };
+            var follower = options.Replica == NodeId.None ? null : _followers.GetValue(context.Connection, static _ => new());
+            options = options with { SentAfterMs = follower?.EarliestSendMs(request) };
             using var round = await service.FetchAsync(context.Client, options, session?.Targets ?? targets!);
             var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0);
             if (context.Version >= CurrentLeaderVersion)
                 HintAtLeaders(response, context);
+            follower?.OnResponse(time.MonotonicMs());
             round.TakeSlices();
             return response;
         }

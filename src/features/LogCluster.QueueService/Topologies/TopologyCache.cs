@@ -38,6 +38,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
     private long _lastHeardMs = long.MaxValue;
+    private volatile bool _wasLeaderInDoubt;
 
     /// <summary>True while the copy has every change that was confirmed to a client.</summary>
     public bool HasLease
@@ -49,6 +50,12 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
                 || (monotonicMs < startMs + TopologyLeases.LeaseMs && !node.Gate.IsInDoubt && startMs > Volatile.Read(ref _fencedMs));
         }
     }
+
+    /// <summary>When the last lease began, on the monotonic clock; <see cref="long.MinValue"/> if there was none.</summary>
+    public long LeaseStartMs => Volatile.Read(ref _leaseStartMs);
+
+    /// <summary>True if the leader had no contact with the controller when it last responded.</summary>
+    public bool WasLeaderInDoubt => _wasLeaderInDoubt;
 
     /// <summary>Says so in a sentence if no leader has responded for longer than a fail-over takes; otherwise null.</summary>
     public string? Outage =>
@@ -196,6 +203,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             }
 
             Volatile.Write(ref _lastHeardMs, node.MonotonicMs);
+            _wasLeaderInDoubt = response.IsLeaderInDoubt;
             if (response.HasDiverged)
                 break;
             Volatile.Write(ref _seenOffset, response.NextOffset);

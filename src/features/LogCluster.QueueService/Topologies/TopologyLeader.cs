@@ -28,6 +28,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     private readonly AmqpContext _node;
     private readonly QueueProvisioner _provisioner;
+    private readonly TopologyCache _cache;
     private readonly CoordinatorShards<TopologyMachine> _shards;
 
     /// <summary>The queues that are being worked on. A task has a result if its queue was not created.</summary>
@@ -35,11 +36,12 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     private volatile TopologyLeases? _leases;
 
-    public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
+    public TopologyLeader(AmqpContext node, QueueProvisioner provisioner, TopologyCache cache)
         : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
     {
         _node = node;
         _provisioner = provisioner;
+        _cache = cache;
         _shards = new(this, log => new(log, new TopologyMachine(node), node.Time) { FailureReport = reason => OnFailure(0, reason) });
     }
 
@@ -55,7 +57,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     {
         if (partition != 0 || _node.Partitions.Find(TopicName, 0) is not { } led)
             return;
-        _leases = new(led, _node);
+        _leases = new(led, _node, _cache.WasLeaderInDoubt);
         _shards.Lead(partition, log);
     }
 

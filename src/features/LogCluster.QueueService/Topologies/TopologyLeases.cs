@@ -11,15 +11,13 @@ namespace LogCluster.QueueService.Topologies;
 /// only under a lease, which it gets with all committed records, and a change is confirmed when each node has applied it or has lost its
 /// lease (Gray and Cheriton, "Leases"). A new leader assumes that its predecessor has just given every broker one. Thread-safe.
 /// </summary>
-internal sealed class TopologyLeases(Partition partition, AmqpContext node)
+/// <param name="wasPredecessorInDoubt">The previous leader has granted leases without contact with the controller.</param>
+internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool wasPredecessorInDoubt)
 {
     public const int LeaseMs = 4_000;
 
     /// <summary>The lease of a node that is fenced, or cannot rule that out. So a dead node holds up changes only briefly.</summary>
     public const int FencedLeaseMs = 1_000;
-
-    /// <summary>The time behind <see cref="Partition.HasFollowerContact"/>.</summary>
-    private const int FollowerContactMs = 3_000;
 
     private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
 
@@ -33,24 +31,29 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>The predecessor may have committed all of it, while the high watermark here is still lower.</summary>
     private readonly long _inheritedEnd = partition.Log.LogEndOffset;
 
+    private readonly long _overlapEndMs = node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt);
     private readonly Lock _lock = new();
     private readonly OffsetMonitor _fetches = new(node.Time);
     private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
-        _ => (0L, node.MonotonicMs + OverlapMs(node))
+        _ => (0L, node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt))
     );
 
     public long CommittedOffset => partition.HighWatermark.Current;
 
-    /// <summary>A leader that hears neither from the controller nor from a follower may have a successor.</summary>
+    /// <summary>A leader that hears neither from the controller nor from all its followers may have a successor.</summary>
     private bool MayGrant =>
-        partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasFollowerContact);
+        partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasLeaderLease);
 
     /// <summary>
-    /// How long a predecessor that is cut off may still grant leases. That is 0 unless the session is shorter than its trust in followers.
+    /// Returns how long the predecessor may still grant leases. If it has lost only the controller, its followers have renewed its leader
+    /// lease until now. If it was isolated, that lease has expired, unless the broker session is shorter.
     /// </summary>
-    private static long OverlapMs(AmqpContext node) =>
-        Math.Max(0, FollowerContactMs + (long)node.Config.BrokerHeartbeatInterval.TotalMilliseconds - node.Config.BrokerSessionTimeoutMs);
+    private static long OverlapMs(AmqpContext node, bool wasInDoubt)
+    {
+        var silentMs = wasInDoubt ? 0 : node.Config.BrokerSessionTimeoutMs - (long)node.Config.BrokerHeartbeatInterval.TotalMilliseconds;
+        return Math.Max(0, Partition.LeaderLeaseMs - silentMs);
+    }
 
     /// <summary>Null if this node cannot grant the lease.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
@@ -81,13 +84,14 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
             response.NextOffset = slice is null ? committed : read.NextOffset;
         }
 
+        response.IsLeaderInDoubt = node.Gate.IsInDoubt;
         return MayGrant && node.IsLive(holder) ? response : null;
     }
 
     /// <summary>Completes when no node routes without the records below a committed offset. Any later lease includes them.</summary>
     public async Task WaitForHoldersAsync(long offset)
     {
-        for (var endMs = node.MonotonicMs + LeaseMs; node.MonotonicMs < endMs && node.Rules.WaitsForLeases; )
+        for (var endMs = Math.Max(node.MonotonicMs, _overlapEndMs) + LeaseMs; node.MonotonicMs < endMs && node.Rules.WaitsForLeases; )
         {
             var fetches = _fetches.Current;
             lock (_lock)

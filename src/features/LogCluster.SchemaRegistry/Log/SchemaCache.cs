@@ -85,8 +85,8 @@ internal sealed partial class SchemaCache(RegistryContext node)
         // Half of a restored log would give ids out again.
         if (node.TopicSettings.RestoreIncomplete)
             return false;
-        // A leader that hears neither from the controller nor from a follower may have a successor.
-        if (node.Gate.IsInDoubt && node.Partitions.Find(topic.Id, 0) is { IsLeader: true, HasFollowerContact: false })
+        // A leader that hears neither from the controller nor from all its followers may have a successor.
+        if (node.Gate.IsInDoubt && node.Partitions.Find(topic.Id, 0) is { IsLeader: true, HasLeaderLease: false })
             return false;
         // Compaction may have removed a tombstone that an idle copy has not seen.
         if (

@@ -41,6 +41,11 @@ internal class InSyncFailpoints : DivergenceFailpoints
     public virtual bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) =>
         replicaEndOffset >= highWatermark && replicaEndOffset >= epochStartOffset;
 
+    /// <summary>
+    /// Returns the time from which a fetch renews the leader lease. Its arrival proves nothing: TCP may retransmit it after a failover.
+    /// </summary>
+    public virtual long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => sentAfterMs;
+
     /// <summary>A damaged part of a log is repaired when another replica has given all of its records.</summary>
     public virtual bool IsRepaired(long copiedUpTo, long endOffset) => copiedUpTo == endOffset;
 

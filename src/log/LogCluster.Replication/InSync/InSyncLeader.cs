@@ -14,7 +14,7 @@ internal sealed class InSyncLeader
     /// <summary>
     /// Followers fetch every half second or more often. The controller waits longer before it replaces a leader that is silent.
     /// </summary>
-    private const long ContactMs = 3_000;
+    public const int LeaseMs = 3_000;
 
     private readonly ReplicaParameters _parameters;
     private readonly long _startedMs;
@@ -135,11 +135,27 @@ internal sealed class InSyncLeader
         !follower.LacksSpace
         && _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
-    /// <summary>False when no other replica in sync has fetched for a while.</summary>
+    public void RenewLease(FollowerProgress follower, in ReplicaFetch fetch, long monotonicMs)
+    {
+        if (_parameters.Rules.LeaseStartMs(fetch.SentAfterMs, monotonicMs) is { } startMs)
+            follower.LeaseEndMs = Math.Max(follower.LeaseEndMs, startMs + LeaseMs);
+    }
+
+    /// <inheritdoc cref="Partition.HasLeaderLease"/>
+    public bool HasLease(int minInSyncReplicas, long monotonicMs)
+    {
+        // Below min.insync.replicas the controller may also elect a former member of the ISR (KIP-966).
+        var isBelowMin = InSync.Members.Length < _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
+        return _followers
+            .Where(follower => isBelowMin || InSync.Members.Contains(follower.Broker) || InSync.Pending?.Contains(follower.Broker) == true)
+            .All(follower => monotonicMs <= follower.LeaseEndMs);
+    }
+
+    /// <summary>False when no other in-sync replica has fetched for a while. True alone does not rule out a successor.</summary>
     public bool HasFollowerContact(long monotonicMs) =>
         InSync.Members.Length == 1
-        || monotonicMs - _startedMs <= ContactMs
-        || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && monotonicMs - follower.LastFetchMs <= ContactMs);
+        || monotonicMs - _startedMs <= LeaseMs
+        || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && monotonicMs <= follower.LeaseEndMs);
 
     /// <summary>Proposes adding a replica that has caught up; null when it has not, or a proposal is open.</summary>
     public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark)
@@ -242,6 +258,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 
     /// <summary>See <see cref="ReplicaFetch.LacksSpace"/>.</summary>
     public bool LacksSpace { get; private set; }
+
+    /// <summary>When the leader lease from this replica's fetches expires, on the monotonic clock.</summary>
+    public long LeaseEndMs { get; set; } = Never;
 
     /// <summary>When a leader begins, each member of the ISR counts as caught up, so that it has the whole time limit to fetch.</summary>
     public void AssumeCaughtUp(long monotonicMs) => LastCaughtUpMs = monotonicMs;

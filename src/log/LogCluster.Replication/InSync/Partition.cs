@@ -92,15 +92,31 @@ public sealed class Partition
     /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
 
+    /// <summary>The duration of <see cref="HasLeaderLease"/>, counted from the response that a follower has answered.</summary>
+    public const int LeaderLeaseMs = InSyncLeader.LeaseMs;
+
     /// <summary>
-    /// False while this replica leads and no other one in sync has fetched for a while: this node may be cut off, and another may lead.
+    /// True if every replica that the controller could elect has recently followed this leader. One follower is not enough, because it may
+    /// be on the same side of a network partition.
     /// </summary>
-    public bool HasFollowerContact
+    public bool HasLeaderLease
     {
         get
         {
             lock (_lock)
-                return Leader?.HasFollowerContact(_context.MonotonicMs) != false;
+                return Leader?.HasLease(_settings.MinInSyncReplicas, _context.MonotonicMs) == true;
+        }
+    }
+
+    /// <inheritdoc cref="IReplicatedLog.MayBeDeposed"/>
+    public bool MayBeDeposed
+    {
+        get
+        {
+            lock (_lock)
+                return Leader is { } leader
+                    && (_context.Brokers.IsInDoubt || !leader.HasFollowerContact(_context.MonotonicMs))
+                    && !HasLeaderLease;
         }
     }
 

@@ -89,6 +89,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         var isCurrent = follower.OnFetch(fetch, logEndOffset, monotonicMs);
         if (!isCurrent)
             return false;
+        _leader.RenewLease(follower, fetch, monotonicMs);
         proposal = _leader.ProposeRecovered() ?? _leader.ProposeJoin(follower, HighWatermark);
         return true;
     }

@@ -19,7 +19,7 @@ public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoc
 
     public bool TakesAppends => partition.Producing.HasEnoughInSync;
 
-    public bool HasFollowerContact => partition.HasFollowerContact;
+    public bool MayBeDeposed => partition.MayBeDeposed;
 
     public long LogStartOffset => partition.Log.LogStartOffset;
 

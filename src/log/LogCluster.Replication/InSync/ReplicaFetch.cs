@@ -9,6 +9,9 @@ namespace LogCluster.Replication.InSync;
 /// <param name="LastFetchedEpoch">The epoch of the replica's last record; none from a replica that does not truncate by epochs.</param>
 /// <param name="Offset">The end of the replica's log.</param>
 /// <param name="LacksSpace">The replica asks for no bytes, because its disk is full. It must not join the ISR.</param>
+/// <param name="SentAfterMs">
+/// The earliest time at which the replica can have sent the fetch, on the leader's monotonic clock; null if unknown.
+/// </param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct ReplicaFetch(
     NodeId Replica,
@@ -17,7 +20,8 @@ public readonly record struct ReplicaFetch(
     LeaderEpoch LastFetchedEpoch,
     long Offset,
     long LogStartOffset,
-    bool LacksSpace = false
+    bool LacksSpace = false,
+    long? SentAfterMs = null
 );
 
 /// <summary>Where a follower's next fetch begins, and from which leader it fetches.</summary>

@@ -52,6 +52,9 @@ public interface IReplicaBrokers
     /// <summary>The epoch of this broker's registration.</summary>
     long OwnEpoch { get; }
 
+    /// <summary>True if the controller may have made decisions that this broker has not received.</summary>
+    bool IsInDoubt => false;
+
     /// <summary>
     /// The epoch of a broker whose replicas may join an ISR; null for a broker that is not registered, fenced, or shutting down (KIP-841).
     /// </summary>

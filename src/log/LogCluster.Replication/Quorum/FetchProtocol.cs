@@ -66,6 +66,9 @@ internal sealed class FetchProtocol(QuorumState state)
     /// <summary>Moves the deadline by which the leader must hear from a majority, itself included, or resign.</summary>
     public void ExtendLeadership(LeaderRole leader, long monotonicMs)
     {
+        // Fetches that waited in a socket while this process was paused must not revive an expired leadership.
+        if (monotonicMs > leader.CheckQuorumDeadlineMs)
+            return;
         var voters = state.Voters;
         var majorityContactMs = voters
             .Keys.Select(voter => voter.Id == state.Self.Id ? monotonicMs : leader.FindVoter(voter)?.LastFetchMs ?? ReplicaProgress.Never)

@@ -244,7 +244,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         int memberEpoch = -1
     )
     {
-        return requireStable && _shards.Find(groupId)?.Log.HasFollowerContact == false
+        return requireStable && _shards.Find(groupId)?.Log.MayBeDeposed == true
             ? Task.FromResult(Rejected(ErrorCode.CoordinatorLoadInProgress))
             : _shards.RunAsync(
                 groupId,

@@ -157,6 +157,7 @@ public sealed partial class BrokerLifecycle(
     {
         try
         {
+            var sentAt = time.GetTimestamp();
             var response = await controller.HeartbeatAsync(
                 new BrokerHeartbeatRequest
                 {
@@ -171,8 +172,9 @@ public sealed partial class BrokerLifecycle(
             );
             Volatile.Write(ref _answeredAt, time.GetTimestamp());
             await OnAnswerAsync(response);
-            await ConfirmAsync();
-            return response.ErrorCode == ErrorCode.None;
+            await ConfirmAsync(sentAt);
+            // A slow response has used up part of the gate's lease, so the next heartbeat follows soon.
+            return response.ErrorCode == ErrorCode.None && time.GetElapsedTime(sentAt) < identity.HeartbeatInterval / 2;
         }
         catch (LeaderUnavailableException)
         {
@@ -182,7 +184,7 @@ public sealed partial class BrokerLifecycle(
     }
 
     /// <summary>Lets requests pass the gate. After a silence this broker must first catch up with the metadata.</summary>
-    private async Task ConfirmAsync()
+    private async Task ConfirmAsync(long sentAt)
     {
         if (gate.IsInDoubt)
         {
@@ -194,7 +196,7 @@ public sealed partial class BrokerLifecycle(
                 throw new LeaderUnavailableException("The metadata did not arrive in time.");
         }
 
-        gate.Confirm();
+        gate.Confirm(sentAt);
     }
 
     private async Task OnAnswerAsync(BrokerHeartbeatResponse response)

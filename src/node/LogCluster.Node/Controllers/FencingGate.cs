@@ -37,11 +37,13 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     public void OnControllerBack() => _isControllerGone = false;
 
     /// <summary>Lets waiting requests pass, because this broker has the current metadata.</summary>
-    public void Confirm()
+    /// <param name="sentAt">The timestamp at which the answered heartbeat was sent. A delayed response proves nothing newer.</param>
+    public void Confirm(long sentAt)
     {
-        Volatile.Write(ref _confirmedAt, time.GetTimestamp());
+        Volatile.Write(ref _confirmedAt, sentAt);
         _isControllerGone = false;
-        _decisions.Advance(_decisions.Current + 1);
+        if (!IsInDoubt)
+            _decisions.Advance(_decisions.Current + 1);
     }
 
     public void OnControllerGone()

@@ -98,7 +98,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             target.Wanted.LastFetchedEpoch,
             target.FetchOffset,
             target.Wanted.LogStartOffset,
-            LacksSpace: target.Wanted.BytesMax == 0
+            LacksSpace: target.Wanted.BytesMax == 0,
+            options.SentAfterMs
         );
         var isThrottled = partition.Settings.ThrottledAsLeader.Contains(partition.TopicPartition.Partition);
         if (isThrottled && replicas.Throttles.Leader.IsExceeded && !partition.Reading.IsInSync(options.Replica))

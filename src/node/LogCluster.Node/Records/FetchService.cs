@@ -141,6 +141,9 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
     /// <summary>The epoch of the follower's broker (KIP-903).</summary>
     public long ReplicaEpoch { get; init; } = InSyncMember.UnknownEpoch;
 
+    /// <inheritdoc cref="ReplicaFetch.SentAfterMs"/>
+    public long? SentAfterMs { get; init; }
+
     public bool IsReadCommitted { get; init; }
 
     /// <summary>The decoded request has found no room in the budget for waiting requests, so the fetch must not wait for long.</summary>

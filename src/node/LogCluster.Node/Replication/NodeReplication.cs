@@ -102,6 +102,9 @@ public sealed class NodeReplication : IDisposable
     /// <summary>The epoch of this broker's registration.</summary>
     public long OwnEpoch => _brokers.OwnEpoch;
 
+    /// <summary>Lets partition leaders check whether this broker is in contact with the controller.</summary>
+    public void UseGate(FencingGate gate) => _brokers.Gate = gate;
+
     /// <summary>Where this node reaches another broker; null when the metadata does not say.</summary>
     public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
 
@@ -220,6 +223,11 @@ public sealed class ImageBrokers(NodeId self) : IReplicaBrokers
         get => _image;
         set => _image = value;
     }
+
+    /// <summary>Null until the broker starts its services.</summary>
+    public FencingGate? Gate { get; set; }
+
+    public bool IsInDoubt => Gate?.IsInDoubt != false;
 
     /// <summary>The address of a broker on one of its listeners; null when the metadata has none.</summary>
     public PeerAddress? AddressOf(NodeId broker, string listener) =>
