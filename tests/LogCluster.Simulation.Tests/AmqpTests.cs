@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class AmqpTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => [.. AmqpScenario.Mistakes.Keys];
+    public static TheoryData<string> Mistakes => [.. AmqpScenario.Mistakes];
 
     public static TheoryData<string> MistakesOfLimits => [.. LimitScenario.Mistakes];
 

@@ -14,11 +14,12 @@ internal abstract class AmqpActor(ClusterWorkload workload, string name) : Patie
     protected long WorldMs => World.Now.Ticks / TimeSpan.TicksPerMillisecond;
 
     /// <summary>False if a fault has ended the connection. No fault excuses a refusal that blames the client.</summary>
-    protected async Task<bool> TryAsync(Func<AmqpChannel, Task> work)
+    /// <param name="nodeId">Null for any node.</param>
+    protected async Task<bool> TryAsync(Func<AmqpChannel, Task> work, int? nodeId = null)
     {
         try
         {
-            var node = ClusterNodes.NameOf(AnyNode());
+            var node = ClusterNodes.NameOf(nodeId ?? AnyNode());
             using var client = new AmqpClient(await Network.ConnectAsync(new(node, AmqpClient.Port), CancellationToken.None), Time);
             await client.LogInAsync(new(HeartbeatSeconds: 10));
             World.Trace($"{Name}: connected to {node}");

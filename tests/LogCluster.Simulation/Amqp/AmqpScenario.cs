@@ -1,4 +1,6 @@
+using LogCluster.Broker.Parts;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -14,16 +16,19 @@ public static class AmqpScenario
 {
     private const string ForeignTopic = AmqpApplication.ForeignTopic;
 
-    public static IReadOnlyDictionary<string, AmqpFailpoints> Mistakes { get; } =
-        new Dictionary<string, AmqpFailpoints>
-        {
-            ["confirms-failed-writes"] = new() { ConfirmsOnlyCommitted = false },
-            ["retries-as-a-new-producer"] = new() { RetriesIdempotently = false },
-            ["drops-messages-of-lost-nodes"] = new() { RequeuesForLostNodes = false },
-            ["forgets-acknowledgements"] = new() { RepeatsSettlements = false },
-            ["ignores-leases"] = new() { WaitsForLeases = false },
-            ["removes-open-messages"] = new() { RemovesOnlyFinished = false },
-        };
+    private const string LeaseBug = "renews-leases-on-arrival";
+
+    private static readonly Dictionary<string, AmqpFailpoints> Failpoints = new(StringComparer.Ordinal)
+    {
+        ["confirms-failed-writes"] = new() { ConfirmsOnlyCommitted = false },
+        ["retries-as-a-new-producer"] = new() { RetriesIdempotently = false },
+        ["drops-messages-of-lost-nodes"] = new() { RequeuesForLostNodes = false },
+        ["forgets-acknowledgements"] = new() { RepeatsSettlements = false },
+        ["ignores-leases"] = new() { WaitsForLeases = false },
+        ["removes-open-messages"] = new() { RemovesOnlyFinished = false },
+    };
+
+    public static IReadOnlyList<string> Mistakes { get; } = [.. Failpoints.Keys, LeaseBug];
 
     /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
@@ -38,12 +43,22 @@ public static class AmqpScenario
         var trims = seed % 3 == 0;
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
         var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work-queue" };
-        var rules = mistake is null ? AmqpFailpoints.Right : Mistakes[mistake];
-        var workload = AmqpApplication.CreateCluster(world, new() { Amqp = rules }, weather, trims, clocksJump: true);
+        NodeProbe probe = mistake switch
+        {
+            null => new(),
+            LeaseBug => new() { Replication = context => context with { Rules = new RenewsOnArrival() } },
+            _ => new() { Amqp = Failpoints[mistake] },
+        };
+        var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, ordered, work, trims))
         );
         return new(seed, violation, world.TraceHash, world.EventCount, work.ConfirmedCount, work.DeliveryCount, world.TraceLines);
+    }
+
+    private sealed class RenewsOnArrival : InSyncFailpoints
+    {
+        public override long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => arrivedMs;
     }
 
     private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims) : AmqpApplication(workload)
@@ -76,6 +91,12 @@ public static class AmqpScenario
             }
 
             await Task.WhenAll(consuming);
+            if (Cluster.Ids.Count > 1)
+            {
+                await ExpectAsync(Cluster.FindProblem);
+                await new DeposedLeaderCheck(Shared, work.Queue).Start();
+            }
+
             foreach (var queue in declarer.Leftovers.Concat([ordered.Queue, work.Queue]))
                 await RepeatAsync(channel => channel.CallAsync("queue.delete", queue));
         }

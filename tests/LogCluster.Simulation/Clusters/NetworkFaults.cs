@@ -7,6 +7,7 @@ internal sealed class NetworkFaults(SimulatedWorld world, SimulatedCluster clust
 {
     private const int FlapMs = 1_000;
     private const int FlapsMax = 12;
+    private const int OneDirectionMsMax = 2_000;
 
     /// <summary>Slow and lossy, like a bad line between data centres.</summary>
     private static readonly LinkQuality Bad = new(DelayMsMin: 100, DelayMsMax: 300, LossPercent: 5);
@@ -45,11 +46,23 @@ internal sealed class NetworkFaults(SimulatedWorld world, SimulatedCluster clust
 
     private async Task HoldAsync(IReadOnlyList<(int From, int To)> cut, int holdMs)
     {
-        foreach (var (from, to) in cut)
-            world.Links.Block(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+        // Half of the partitions begin and heal in one direction first. Requests are then held back, and arrive late.
+        var node = cut.Count > 1 && random.Next(2) == 0 ? cut[0].From : (int?)null;
+        var isInboundFirst = node is not null && random.Next(4) > 0;
+        var isFirst = cut.ToLookup(link => node is null || (link.To == node) == isInboundFirst);
+        await ChangeAsync(world.Links.Block);
         await delay(holdMs);
-        foreach (var (from, to) in cut)
-            world.Links.Open(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+        await ChangeAsync(world.Links.Open);
+
+        async Task ChangeAsync(Action<string, string> change)
+        {
+            foreach (var (from, to) in isFirst[true])
+                change(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+            if (isFirst.Count > 1)
+                await delay(random.Next(OneDirectionMsMax));
+            foreach (var (from, to) in isFirst[false])
+                change(ClusterNodes.NameOf(from), ClusterNodes.NameOf(to));
+        }
     }
 
     private List<(int From, int To)> Cut(ClusterFault fault)
