@@ -40,6 +40,31 @@ public sealed class GatewayProduceTests
         );
 
     [Fact]
+    public void A_lasting_backlog_behind_a_failed_batch_closes_the_connection() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var stalled = cluster.Bystander();
+                var unreachable = stalled == 2 ? 3 : 2;
+                cluster.CutGatewayFrom(unreachable);
+                cluster.Machine(stalled).Pause(TimeSpan.FromSeconds(6));
+                await client.SendAsync(ProduceTo(unreachable, 'a'), 12);
+                await client.SendAsync(new ListTransactionsRequest(), 0);
+                await client.SendAsync(ProduceTo(unreachable, 'b'), 12);
+                await client.SendAsync(ProduceTo(1, 'c'), 12);
+                await client.ReceiveAsync<ProduceResponse>();
+                await Assert.ThrowsAsync<IOException>(async () =>
+                {
+                    await client.ReceiveAsync<ListTransactionsResponse>();
+                    await client.ReceiveAsync<ProduceResponse>();
+                });
+                await cluster.PassAsync(2);
+                using var reader = await cluster.ConnectGatewayAsync(2);
+                Assert.Equal(["", "", ""], (await reader.CallAsync(FetchAll(), 12)).Outcomes());
+            }
+        );
+
+    [Fact]
     public void A_producer_without_backoff_recovers_and_metrics_show_the_failure()
     {
         using var meters = new NodeMeters();

@@ -121,6 +121,8 @@ internal sealed class GatewayClient : IRequestRouter
         Node.Metrics?.Connections.Add(1);
         await Links.RunAsync();
         Node.Metrics?.Connections.Add(-1);
+        if (Barrier.MustDisconnect)
+            Node.Metrics?.Disconnects.Add(1);
         _turn.CompleteFetchNow();
     }
 }

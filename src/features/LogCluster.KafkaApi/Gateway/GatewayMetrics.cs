@@ -38,7 +38,7 @@ public sealed class GatewayMetrics(Meter meter)
         meter.CreateCounter<long>(
             "logcluster.gateway.disconnects",
             null,
-            "Client connections that the gateway closed because it could not reach the controller or a broker."
+            "Client connections that the gateway closed because a peer was unreachable or a backlog followed a failed batch."
         );
 
     /// <summary>Publishes each series at zero, so that monitoring sees its first increase.</summary>

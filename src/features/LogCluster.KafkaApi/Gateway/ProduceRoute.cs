@@ -29,6 +29,9 @@ internal static class ProduceRoute
 
         var batches = new List<TrackedBatch>();
         var early = parts.SelectMany(part => RemoveEarly(call, part, batches)).ToList();
+        // The connection sends the earlier responses before it closes.
+        if (call.Gateway.Barrier.MustDisconnect)
+            throw new IOException("The gateway discards the requests that are queued behind a failed batch.");
         var responses = await call.GatherAsync(parts, part => Failed(part.TopicData, "The gateway cannot reach the leader."));
         if (early.Count > 0)
             responses.Add(Failed(early, "An earlier batch of this producer has to arrive first."));

@@ -22,12 +22,18 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     /// <summary>The waiting time after which the barrier opens for a client that never backs off.</summary>
     private static readonly TimeSpan WaitMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>The time after which the barrier opens on a saturated connection, which never waits for its client.</summary>
-    private static readonly TimeSpan ClosedMax = TimeSpan.FromSeconds(30);
+    /// <summary>The time that a backlog has to drain before the connection is closed to discard it.</summary>
+    private static readonly TimeSpan ClosedMax = TimeSpan.FromSeconds(5);
 
     private readonly WaitClock _waited = connection.ReceiveWait = new(time);
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Pipeline> _pipelines = [];
+
+    /// <summary>
+    /// Whether a lasting backlog hides the retry. The connection must then forward no further batch and close, which makes the client
+    /// resend all unacknowledged batches in order.
+    /// </summary>
+    public bool MustDisconnect { get; private set; }
 
     /// <summary>Registers a batch and decides whether it may be forwarded. The caller must complete the ticket either way.</summary>
     public Ticket Admit(TopicIdPartition id, BatchOrder.Destination destination)
@@ -36,6 +42,7 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
         {
             if (!_pipelines.TryGetValue(id, out var pipeline) || MayReopen(pipeline))
                 _pipelines[id] = pipeline = new(id, destination);
+            MustDisconnect |= pipeline.Drained is { } drained && time.GetElapsedTime(drained.Timestamp) >= ClosedMax;
             // Batches that are still in flight to the former leader may fail.
             pipeline.IsClosed |= destination != pipeline.Destination;
             pipeline.PendingCount++;
@@ -78,7 +85,6 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
         && (
             (pipeline.PendingCount == 0 && _waited.Elapsed - pipeline.LastResponse >= BackoffMin)
             || (pipeline.PendingCount <= InFlightMax && _waited.Elapsed - drained.Waited >= WaitMax)
-            || time.GetElapsedTime(drained.Timestamp) >= ClosedMax
         );
 
     /// <summary>The registration of one batch.</summary>
