@@ -29,10 +29,7 @@ public sealed class MessageGenerator : IIncrementalGenerator
 
     public void Initialize(IncrementalGeneratorInitializationContext context)
     {
-        var shared = context
-            .AdditionalTextsProvider.Where(static file => Path.GetFileName(file.Path) == "Shared.kmsg")
-            .Select(TextOf)
-            .Collect();
+        var shared = context.AdditionalTextsProvider.Where(static file => SchemaParser.IsShared(file.Path)).Select(TextOf).Collect();
         var files = context
             .AdditionalTextsProvider.Where(static file => file.Path.EndsWith(".kmsg", StringComparison.OrdinalIgnoreCase))
             .Combine(shared)
@@ -78,6 +75,8 @@ public sealed class MessageGenerator : IIncrementalGenerator
 
         foreach (var message in file.Messages)
             context.AddSource($"{message.Name}.g.cs", MessageEmitter.Emit(message));
+        foreach (var type in file.Enums)
+            context.AddSource($"{type.Name}.g.cs", MessageEmitter.Emit(type));
     }
 
     private static void EmitApis(SourceProductionContext context, EquatableArray<ApiSchema> apis)

@@ -29,6 +29,9 @@ public sealed class DiagnosticTests
     [InlineData("message A 0 { }", 0, 0, "'message' is not expected here")]
     [InlineData("api 1 A broker\nrequest 0 { }", 1, 13, "one request and one response")]
     [InlineData("api 1 A broker\nrequest 0 { }\nresponse 0-1 { }", 2, 16, "same versions")]
+    [InlineData("enum E {\n  A = 0\n  B = 0\n}", 2, 2, "a unique value")]
+    [InlineData("enum E {\n  A = 128\n}", 1, 2, "up to 127")]
+    [InlineData("enum E {\n  A = 0\n}\ndata D 0 {\n  X: E default 1\n}", 4, 2, "1 is no default")]
     [InlineData("api x A", 0, 4, "must be a number")]
     [InlineData("api 1 A fast", 0, 8, "no property of an API")]
     public void An_error_is_reported_at_its_position(string schema, int line, int column, string message)

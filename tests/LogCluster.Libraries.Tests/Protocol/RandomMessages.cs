@@ -59,7 +59,7 @@ internal sealed class RandomMessages(Random random, MessageSchema message, short
         return field.Type.Element switch
         {
             WireType.Bool => random.Next(2) == 0,
-            WireType.Int8 => (sbyte)random.Next(),
+            WireType.Int8 => type.IsEnum ? Enum.ToObject(type, (sbyte)random.Next()) : (sbyte)random.Next(),
             WireType.Int16 => type == typeof(ErrorCode) ? (ErrorCode)(short)random.Next() : (short)random.Next(),
             WireType.UInt16 => (ushort)random.Next(),
             WireType.Int32 => (int)random.NextInt64(),

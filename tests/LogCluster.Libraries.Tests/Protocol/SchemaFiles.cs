@@ -8,8 +8,8 @@ namespace LogCluster.Protocol.Tests;
 /// <summary>The parsed schemas, to create values for each version.</summary>
 internal static class SchemaFiles
 {
-    private static readonly string SharedText = File.ReadAllText(
-        Path.Combine(GoldenFiles.RepositoryRoot(), "src/foundations/LogCluster.Protocol/Schemas/Shared.kmsg")
+    private static readonly string SharedText = string.Concat(
+        FilesIn("src/foundations/LogCluster.Protocol/Schemas").Where(SchemaParser.IsShared).Select(File.ReadAllText)
     );
 
     public static IReadOnlyDictionary<string, MessageSchema> Messages { get; } =
@@ -22,8 +22,9 @@ internal static class SchemaFiles
     public static MessageType TypeOf(string name) =>
         name == nameof(EveryFeature) ? MessageType.Of<EveryFeature>() : MessageType.Find(name)!;
 
-    private static IEnumerable<MessageSchema> Read(string folder) =>
-        Directory
-            .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), folder), "*.kmsg", SearchOption.AllDirectories)
-            .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages);
+    public static IEnumerable<MessageSchema> Read(string folder) =>
+        FilesIn(folder).SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages);
+
+    private static IEnumerable<string> FilesIn(string folder) =>
+        Directory.EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), folder), "*.kmsg", SearchOption.AllDirectories);
 }

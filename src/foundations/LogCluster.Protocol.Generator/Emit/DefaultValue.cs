@@ -10,7 +10,7 @@ internal static class DefaultValue
     {
         if (field.Default is not { } text || text == "null")
             return true;
-        return !field.Type.IsArray
+        return field.Type is { IsArray: false, EnumName: null }
             && field.Type.Element switch
             {
                 WireType.Bool => text is "true" or "false",

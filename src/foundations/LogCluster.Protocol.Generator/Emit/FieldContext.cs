@@ -55,7 +55,7 @@ internal static class CSharpType
         field.Type.Element switch
         {
             WireType.Bool => "bool",
-            WireType.Int8 => "sbyte",
+            WireType.Int8 => field.Type.EnumName is { } name ? $"LogCluster.Protocol.{name}" : "sbyte",
             WireType.Int16 => field.IsErrorCode ? "ErrorCode" : "short",
             WireType.UInt16 => "ushort",
             WireType.Int32 => "int",

@@ -2,7 +2,7 @@ using LogCluster.Protocol.Generator.Model;
 
 namespace LogCluster.Protocol.Generator.Emit;
 
-/// <summary>Writes the class of one message, with the types inside it.</summary>
+/// <summary>Writes the class of one message, with the types inside it, or one enum.</summary>
 internal static class MessageEmitter
 {
     public static string Emit(MessageSchema message)
@@ -27,6 +27,22 @@ internal static class MessageEmitter
             code.Line();
             code.Line("/// <summary>Chooses the constructor that leaves lists and structs to Read.</summary>");
             code.Line("private readonly struct Unset;");
+        }
+
+        code.Close();
+        return code.ToString();
+    }
+
+    public static string Emit(EnumSchema type)
+    {
+        var code = new CodeWriter();
+        code.FileHead("LogCluster.Protocol");
+        code.Summary(type.Comment, type.Name);
+        code.Open($"public enum {type.Name} : sbyte");
+        foreach (var member in type.Members)
+        {
+            code.Summary(member.Comment, member.Name);
+            code.Line($"{member.Name} = {member.Value},");
         }
 
         code.Close();

@@ -100,6 +100,7 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
         {
             WireType.Struct => $"{field.ElementType}.Read(ref reader, version)",
             WireType.String or WireType.Bytes => $"reader.Read{field.Compact(version)}{field.Type.Element}()",
+            _ when field.Type.EnumName is not null => $"({field.ElementType})reader.ReadInt8()",
             _ => $"reader.Read{CSharpType.MethodSuffix(field.Type.Element)}()",
         };
 

@@ -82,6 +82,7 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
             WireType.String => $"writer.Write{field.Compact(version)}String({value});",
             WireType.Bytes => $"writer.Write{field.Compact(version)}Bytes({value}.Span);",
             _ when field.Schema.IsErrorCode => $"writer.WriteInt16((short){value});",
+            _ when field.Type.EnumName is not null => $"writer.WriteInt8((sbyte){value});",
             _ => $"writer.Write{CSharpType.MethodSuffix(field.Type.Element)}({value});",
         };
 

@@ -36,7 +36,10 @@ internal sealed record FieldType(WireType Element, bool IsArray, string? StructN
 {
     public bool IsStruct => Element == WireType.Struct && !IsArray;
 
-    public bool IsShared => StructName?.StartsWith("Shared.", StringComparison.Ordinal) == true;
+    public bool IsShared => StructName?.Contains(".") == true;
+
+    /// <summary>The enum that an int8 field represents; null for all other fields.</summary>
+    public string? EnumName { get; init; }
 
     /// <summary>Whether the encoding can express null.</summary>
     public bool MayBeNull => IsArray || Element is WireType.String or WireType.Bytes or WireType.Records or WireType.Struct;

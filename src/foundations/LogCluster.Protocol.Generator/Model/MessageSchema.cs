@@ -26,7 +26,7 @@ internal sealed record MessageSchema
     /// <summary>All types that the message declares, in order.</summary>
     public required EquatableArray<StructSchema> Structs { get; init; }
 
-    /// <summary>The types of <c>Shared.kmsg</c>, under the names by which fields refer to them: <c>Shared.Listener</c>.</summary>
+    /// <summary>The types of the shared schemas, under the names by which fields refer to them: <c>Shared.Listener</c>.</summary>
     public required EquatableArray<StructSchema> SharedStructs { get; init; }
 
     public VersionRange FlexibleVersions => Flexible.Intersect(Versions);
@@ -72,7 +72,15 @@ internal sealed record StructSchema(string Name, EquatableArray<FieldSchema> Fie
 internal sealed record RecordType(MessageKind Kind, int Type, string Name);
 
 /// <summary>One parsed .kmsg file: an API with its two messages, or other messages. Empty if there are errors.</summary>
-internal sealed record SchemaFile(string Path, ApiSchema? Api, EquatableArray<MessageSchema> Messages, EquatableArray<SchemaError> Errors);
+internal sealed record SchemaFile(string Path, ApiSchema? Api, EquatableArray<MessageSchema> Messages, EquatableArray<SchemaError> Errors)
+{
+    public EquatableArray<EnumSchema> Enums { get; init; } = EquatableArray<EnumSchema>.Empty;
+}
+
+/// <summary>An enum, which is encoded as an int8.</summary>
+internal sealed record EnumSchema(string Name, string? Comment, EquatableArray<EnumMember> Members);
+
+internal sealed record EnumMember(string Name, int Value, string? Comment);
 
 /// <summary>A fault in a schema file. Line and column start at 0.</summary>
 internal sealed record SchemaError(string Message, int Line, int Column);

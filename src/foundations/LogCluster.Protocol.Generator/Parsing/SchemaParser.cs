@@ -12,16 +12,19 @@ internal sealed class SchemaParser
     private readonly List<MessageSchema> _messages = [];
     private readonly List<SchemaError> _errors = [];
     private readonly EquatableArray<StructSchema> _shared;
+    private readonly EquatableArray<EnumSchema> _sharedEnums;
+    private readonly List<EnumSchema> _enums = [];
     private ApiSchema? _api;
 
     private SchemaParser(string text, string sharedText)
     {
         _reader = new StatementReader(text);
-        var shared = sharedText.Length == 0 ? [] : Parse("", sharedText).Messages.SelectMany(message => message.Structs);
-        _shared = new(shared.Select(type => type with { Name = $"Shared.{type.Name}" }));
+        var shared = sharedText.Length == 0 ? null : Parse("", sharedText);
+        _shared = new(shared?.Messages.SelectMany(message => message.Structs, Qualify) ?? []);
+        _sharedEnums = shared?.Enums ?? EquatableArray<EnumSchema>.Empty;
     }
 
-    /// <param name="sharedText">The content of <c>Shared.kmsg</c>, whose types every schema may use.</param>
+    /// <param name="sharedText">The content of the shared schemas, whose structs and enums every schema may use.</param>
     public static SchemaFile Parse(string path, string text, string sharedText = "")
     {
         var parser = new SchemaParser(text, sharedText);
@@ -40,7 +43,20 @@ internal sealed class SchemaParser
 
         return parser._errors.Count > 0
             ? new SchemaFile(path, null, EquatableArray<MessageSchema>.Empty, new(parser._errors))
-            : new SchemaFile(path, parser._api, new(parser._messages), EquatableArray<SchemaError>.Empty);
+            : new SchemaFile(path, parser._api, new(parser._messages), EquatableArray<SchemaError>.Empty) { Enums = new(parser._enums) };
+    }
+
+    /// <summary>Returns whether every schema may use the types of this file: <c>Shared.kmsg</c>, and the files in <c>Shared/</c>.</summary>
+    public static bool IsShared(string path) =>
+        Path.GetFileName(path) == "Shared.kmsg" || Path.GetFileName(Path.GetDirectoryName(path)) == "Shared";
+
+    /// <summary>Prefixes the names of a shared struct, and of the structs inside it, with the name of their message.</summary>
+    private static StructSchema Qualify(MessageSchema owner, StructSchema type)
+    {
+        var fields = type.Fields.Select(field =>
+            field.Type.StructName is { } name ? field with { Type = field.Type with { StructName = $"{owner.Name}.{name}" } } : field
+        );
+        return new($"{owner.Name}.{type.Name}", new(fields), type.Position);
     }
 
     private void ParseTopLevel()
@@ -50,6 +66,12 @@ internal sealed class SchemaParser
         if (keyword.Text == "api" && _api is null)
         {
             _api = ParseApi(comment);
+            return;
+        }
+
+        if (keyword.Text == "enum")
+        {
+            _enums.Add(ParseEnum(comment));
             return;
         }
 
@@ -79,6 +101,26 @@ internal sealed class SchemaParser
                 _ => throw new SchemaSyntaxException($"'{keyword.Text}' is not expected here", keyword.Position),
             }
         );
+    }
+
+    private EnumSchema ParseEnum(string? comment)
+    {
+        var (name, members) = (_reader.ReadName("the enum's name"), new List<EnumMember>());
+        _reader.Expect("{");
+        while (_reader.NextStatement())
+        {
+            if (_reader.TryRead("}"))
+                return new(name, comment, new(members));
+            var position = _reader.Position;
+            var member = _reader.ReadName("the member's name");
+            _reader.Expect("=");
+            var value = _reader.ReadInt("the member's value");
+            if (value > sbyte.MaxValue || members.Exists(other => other.Name == member || other.Value == value))
+                throw new SchemaSyntaxException($"{member} needs a unique name, and a unique value up to {sbyte.MaxValue}", position);
+            members.Add(new(member, value, _reader.Comment));
+        }
+
+        throw new SchemaSyntaxException("'}' is missing", _reader.Position);
     }
 
     private ApiSchema ParseApi(string? comment)
@@ -232,7 +274,7 @@ internal sealed class SchemaParser
         };
     }
 
-    private static FieldType ParseType(Token token)
+    private FieldType ParseType(Token token)
     {
         var isArray = token.Text.StartsWith("[]", StringComparison.Ordinal);
         var name = isArray ? token.Text.Substring(2) : token.Text;
@@ -254,6 +296,8 @@ internal sealed class SchemaParser
         };
         if (primitive is { } type)
             return new FieldType(type, isArray, null);
+        if (_enums.Concat(_sharedEnums).Any(known => known.Name == name))
+            return new FieldType(WireType.Int8, isArray, null) { EnumName = name };
         return name.Split('.').All(StatementReader.IsName)
             ? new FieldType(WireType.Struct, isArray, name)
             : throw new SchemaSyntaxException($"'{token.Text}' is no type", token.Position);
