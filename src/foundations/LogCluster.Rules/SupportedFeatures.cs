@@ -29,11 +29,24 @@ public static class SupportedFeatures
     /// Our own feature, for the formats that an older release would misread. Kafka refuses a cluster with a feature that it
     /// does not know, so the level is stored in a tagged field, and only our tools see it.
     /// </summary>
-    public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, 1);
+    public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, (short)ReleaseLevel.V011);
 
     /// <summary><see cref="All"/>, and then <see cref="Own"/>.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> WithOwn { get; } = [.. All, Own];
 
     public static bool Contains(string feature, short level) =>
         WithOwn.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
+}
+
+/// <summary>The level of <see cref="SupportedFeatures.Own"/> that each release introduced.</summary>
+public enum ReleaseLevel : short
+{
+    /// <summary>Release 0.9, or a cluster that Apache Kafka created.</summary>
+    None = 0,
+
+    /// <summary>Release 0.10.</summary>
+    V010 = 1,
+
+    /// <summary>Release 0.11.</summary>
+    V011 = 2,
 }

@@ -104,7 +104,7 @@ public sealed class FeatureTests
         const sbyte SafeDowngrade = 2;
         var (fixture, own) = (new ControllerFixture(Defaults()), SupportedFeatures.Own);
         fixture.Run(fixture.Controller.Bootstrap());
-        Assert.Equal(1, fixture.Image.OwnLevel);
+        Assert.Equal(own.Max, fixture.Image.OwnLevel);
         Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 0, SafeDowngrade).ErrorCode);
         Assert.Equal(0, fixture.Image.OwnLevel);
 

@@ -43,6 +43,12 @@ public sealed record MetadataImage
     /// <summary>The finalized level of <see cref="SupportedFeatures.Own"/>, which is not among the <see cref="Features"/>.</summary>
     public short OwnLevel { get; init; }
 
+    /// <summary>
+    /// Returns whether the cluster was created by, or finalized at, this release or a later one. Check it before writing or sending
+    /// anything that the previous release would misread.
+    /// </summary>
+    public bool IsFinalizedAt(ReleaseLevel release) => OwnLevel >= (short)release;
+
     /// <summary>The first producer id that no broker has received yet (KIP-730).</summary>
     public long NextProducerId { get; init; }
 
