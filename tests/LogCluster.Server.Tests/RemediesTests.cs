@@ -1,6 +1,8 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Health;
-using LogCluster.Rules;
+using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules.Diagnosis;
 using LogCluster.WebConsole.Api;
 using LogCluster.Wording;
@@ -45,28 +47,58 @@ public sealed class RemediesTests
         Assert.Equal("ShowPartitions t", ButtonsOf(new Finding.Leaderless([new("t", 0)])));
     }
 
-    [Theory]
-    [InlineData("target t does not exist", "CreateTopic t; ")]
-    [InlineData("target t needs a larger max.message.bytes", "Configure t max.message.bytes; ")]
-    [InlineData("target t refuses a record: it is too old", "Configure x exchange.deadletter.topic; ")]
-    [InlineData("target t gets nothing, because its owner User:a may not write topic/t", "Grant; ")]
-    [InlineData("target t answers NotEnoughReplicas for partition 0", "ShowPartitions t; ")]
-    [InlineData(WaitReasons.Unroutable, "Configure x exchange.bindings; Configure x exchange.deadletter.topic; ")]
-    [InlineData(WaitReasons.DiskFull, "Configure x retention.ms; ")]
-    [InlineData(WaitReasons.Undecided, "Configure x exchange.deadletter.topic; ")]
-    [InlineData($"target t {WaitReasons.Keyless}", "Configure x exchange.deadletter.topic; ")]
-    [InlineData(WaitReasons.CronsDenied, "Grant; ")]
-    [InlineData($"{WaitReasons.SourceDenied} User:a may not read topic/t", "Grant; ")]
-    [InlineData("a reason of a later version", "")]
-    public void The_reason_of_a_wait_chooses_the_action(string reason, string expected) =>
-        Assert.Equal($"{expected}ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), reason)));
+    [Fact]
+    public void The_code_of_a_wait_chooses_the_action_and_so_does_the_text_of_an_older_node()
+    {
+        (WaitReason Reason, string Buttons)[] cases =
+        [
+            (WaitReasons.Missing.ForTarget("t"), "CreateTopic t; "),
+            (WaitReasons.TooLarge.ForTarget("t"), "Configure t max.message.bytes; "),
+            (WaitReasons.RefusesRecord("it is too old").ForTarget("t"), "Configure x exchange.deadletter.topic; "),
+            (WaitReasons.Keyless.ForTarget("t"), "Configure x exchange.deadletter.topic; "),
+            (WaitReasons.TargetDenied("User:a may not write topic/t").ForTarget("t"), "Grant; "),
+            (WaitReason.Other("answers NotEnoughReplicas for partition 0").ForTarget("t"), "ShowPartitions t; "),
+            (WaitReasons.Unroutable, "Configure x exchange.bindings; Configure x exchange.deadletter.topic; "),
+            (WaitReasons.DiskFull, "Configure x retention.ms; "),
+            (WaitReasons.Undecided, "Configure x exchange.deadletter.topic; "),
+            (WaitReasons.CronsDenied, "Grant; "),
+            (WaitReasons.SourceDenied("User:a may not read topic/t"), "Grant; "),
+            (WaitReason.Other("a reason of a later version"), ""),
+        ];
+        foreach (var (reason, buttons) in cases)
+        {
+            var report = new ExchangeReport();
+            (reason with { Text = "reworded" }).AddTo(report);
+            var received = WaitReason.AllOf(VersionPrefix.Decode<ExchangeReport>(VersionPrefix.Encode(report))!).Single();
+            Assert.Equal($"{buttons}ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), received)));
+            Assert.Equal([reason], WaitReason.AllOf(new() { WaitReasons = [reason.Text] }));
+        }
+    }
 
-    [Theory]
-    [InlineData($"its dead-letter topic t {WaitReasons.NotEnabled}", "Configure t errors.deadletterqueue.group.enable true")]
-    [InlineData($"its dead-letter topic t {WaitReasons.OwnSource}", "ChooseDeadLetterTopic g")]
-    [InlineData($"{WaitReasons.DeadLettersDenied}: User:a may not write topic/t", "Grant")]
-    public void The_reason_why_dead_letters_wait_chooses_the_action(string reason, string expected) =>
-        Assert.Equal($"{expected}; ShowGroup g", ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), reason)));
+    [Fact]
+    public void The_reason_why_dead_letters_wait_chooses_the_action()
+    {
+        (WaitReason Reason, string Buttons)[] cases =
+        [
+            (WaitReasons.NotEnabled.ForDeadLetterTopic("t"), "Configure t errors.deadletterqueue.group.enable true"),
+            (WaitReasons.OwnSource.ForDeadLetterTopic("t"), "ChooseDeadLetterTopic g"),
+            (WaitReasons.WrongPrefix("dlq.").ForDeadLetterTopic("t"), "ChooseDeadLetterTopic g"),
+            (WaitReasons.DeadLettersDenied("User:a may not write topic/t"), "Grant"),
+        ];
+        foreach (var (reason, buttons) in cases)
+        {
+            var received = WaitReason.Of(
+                new()
+                {
+                    WaitReason = "reworded",
+                    WaitCode = reason.Code,
+                    WaitTopic = reason.Topic,
+                }
+            )!;
+            Assert.Equal($"{buttons}; ShowGroup g", ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), received)));
+            Assert.Equal(reason, WaitReason.Of(new() { WaitReason = reason.Text }));
+        }
+    }
 
     [Fact]
     public void Counts_agree_with_their_nouns()

@@ -6,7 +6,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
-using LogCluster.Rules;
+using LogCluster.Node.Rpc;
 
 namespace LogCluster.Backup;
 
@@ -20,22 +20,23 @@ public sealed class BackupService
 
     private readonly BackupContext _node;
     private readonly Authorizer _authorizer;
-    private readonly StepWorker _worker;
     private readonly BackupCoordinator _backups;
     private readonly RestoreCoordinator _restores;
     private readonly BackupStatus _status;
 
     /// <param name="openRouter">Opens connections to the other brokers, with a timeout. The caller closes them.</param>
-    public BackupService(BackupContext node, Authorizer authorizer, Func<TimeSpan, LeaderRouter> openRouter)
+    public BackupService(BackupContext node, Authorizer authorizer, RpcTable handlers, Func<TimeSpan, LeaderRouter> openRouter)
     {
-        (_node, _authorizer, _worker) = (node, authorizer, new(node));
-        var steps = new StepSender(node, _worker, openRouter);
+        (_node, _authorizer) = (node, authorizer);
+        var steps = new StepSender(node, handlers, openRouter);
         (_backups, _restores) = (new(node, steps), new(node, steps));
         _status = new(node, _backups);
     }
 
     /// <summary>The age of the last complete point; null unless this broker directs a backup.</summary>
     public long? AgeMs => _node.IsDirector && _node.Address.Length > 0 ? _status.AgeMs : null;
+
+    internal BackupContext Context => _node;
 
     /// <summary>Runs the rounds until the node stops. Call it once the backup is on.</summary>
     public async Task RunAsync()
@@ -45,55 +46,26 @@ public sealed class BackupService
         await watching;
     }
 
-    /// <summary>Takes a step for the director, which needs CLUSTER_ACTION.</summary>
-    public async Task<BackupStepResult> ServeAsync(Sender sender, BackupStep step) =>
-        _authorizer.AccessOf(sender).Check(AclOperation.ClusterAction, Resource.Cluster) is null
-            ? await _worker.RunAsync(step)
-            : new() { Problem = $"{sender.Caller.Principal} lacks CLUSTER_ACTION" };
-
-    /// <summary>
-    /// Serves an operator. Errors: CLUSTER_AUTHORIZATION_FAILED; NOT_CONTROLLER on another broker than the director; KAFKA_STORAGE_ERROR
-    /// for a fault that may pass; INVALID_REQUEST. The message is the end of a sentence.
-    /// </summary>
-    public async Task<BackupResponse> ServeAsync(Sender sender, BackupRequest request)
+    /// <summary>Serves an authorized operator request. Errors: NOT_CONTROLLER unless this broker is the backup coordinator.</summary>
+    internal async Task<RpcResult<BackupResponse>> ServeAsync(BackupAction action, BackupRequest request, RpcContext context)
     {
-        var (action, access) = ((BackupAction)request.Action, _authorizer.AccessOf(sender));
-        var needed = action == BackupAction.Describe ? AclOperation.Describe : AclOperation.Alter;
-        // Tools ask for the status on the side, as in the preview of a deletion, so that denial is not audited.
-        if (needed == AclOperation.Describe ? !access.Allows(needed, Resource.Cluster) : access.Check(needed, Resource.Cluster) is not null)
-            return new()
-            {
-                ErrorCode = ErrorCode.ClusterAuthorizationFailed,
-                ErrorMessage = $"{sender.Caller.Principal} may not {AclWords.Of(needed)} the cluster",
-            };
-        // Any broker can say that there is no backup.
+        // Any broker can report that the backup is disabled.
         if (!_node.IsDirector && (action != BackupAction.Describe || _node.Address.Length > 0))
-            return new() { ErrorCode = ErrorCode.NotController, ErrorMessage = $"broker {_node.Self} does not direct backups" };
-        try
-        {
-            var response = new BackupResponse();
-            if (await RunAsync(request, response) is { } change)
-                _authorizer.Audit.Changed(sender.Caller, sender.Request, change);
-            var seesAll = access.Allows(AclOperation.Alter, Resource.Cluster);
-            response.Status = response.Restore is null
-                ? _status.Describe(topic => seesAll || access.Allows(AclOperation.Describe, Resource.Topic(topic)))
-                : null;
-            return response;
-        }
-        catch (Exception e) when (BackupContext.IsExpected(e))
-        {
-            return new()
-            {
-                ErrorCode = e is InvalidDataException ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError,
-                ErrorMessage = e.Message.TrimEnd('.'),
-            };
-        }
+            return new Fault(ErrorCode.NotController, $"broker {_node.Self} is not the backup coordinator");
+        var (sender, access, _) = context;
+        var response = new BackupResponse();
+        if (await RunAsync(action, request, response) is { } change)
+            _authorizer.Audit.Changed(sender.Caller, sender.Request, change);
+        var seesAll = access.Allows(AclOperation.Alter, Resource.Cluster);
+        if (response.Restore is null)
+            response.Status = _status.Describe(topic => seesAll || access.Allows(AclOperation.Describe, Resource.Topic(topic)));
+        return response;
     }
 
     /// <summary>Returns the change for the audit log; null without one.</summary>
-    private async Task<string?> RunAsync(BackupRequest request, BackupResponse response)
+    private async Task<string?> RunAsync(BackupAction action, BackupRequest request, BackupResponse response)
     {
-        switch ((BackupAction)request.Action)
+        switch (action)
         {
             case BackupAction.Describe:
                 return null;
@@ -125,7 +97,7 @@ public sealed class BackupService
                 await _restores.ReleaseAsync(request.Topics);
                 return $"released the restored records of {Excerpt.OfNames(request.Topics)}";
             default:
-                throw new InvalidDataException($"broker {_node.Self} runs an older version");
+                throw new ArgumentOutOfRangeException(nameof(action));
         }
     }
 

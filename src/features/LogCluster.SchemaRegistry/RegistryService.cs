@@ -5,7 +5,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Records;
-using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
 using LogCluster.SchemaRegistry.Calls;
@@ -238,15 +238,8 @@ public sealed class RegistryService
 
     private async Task<RegistryReply> ForwardAsync(NodeId leader, Caller caller, RegistryCall call)
     {
-        var request = new DescribeClusterRequest
-        {
-            RegistryCall = $"{call.Method} {call.Target}",
-            RegistryBody = call.Body,
-            RegistryCaller = $"{caller}",
-        };
-        RegistryReply reply;
-        using (var response = await _node.Calls.SendAsync(leader, request, version: 0))
-            reply = new(response.Body.RegistryStatus, response.Body.RegistryJson.ToArray());
+        var result = await _node.Calls.RpcTo(leader).CallAsync(RpcCalls.ForwardToRegistry, HttpCalls.Of(call, $"{caller}"));
+        var reply = result.ToRegistryReply();
         if (reply.Status == 200)
             await _copy.RefreshAsync();
         return reply.Status != 0

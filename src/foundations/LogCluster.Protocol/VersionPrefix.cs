@@ -9,7 +9,7 @@ namespace LogCluster.Protocol;
 public static class VersionPrefix
 {
     public static void Write<T>(WireWriter writer, T message, short version)
-        where T : IMessage<T>
+        where T : IMessage
     {
         writer.WriteInt16(version);
         message.Write(writer, version);
@@ -28,7 +28,7 @@ public static class VersionPrefix
 
     /// <summary>Encodes a message behind its version. Null gives no bytes.</summary>
     public static byte[] Encode<T>(T? message, short version = 0)
-        where T : class, IMessage<T>
+        where T : class, IMessage
     {
         if (message is null)
             return [];

@@ -416,6 +416,7 @@ public sealed class BrokerNode(
         var table = new ApiTable(apis.ForController(controller), Authorizer, _metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
+            Rpc = RpcHandlers.ForController(quorum.LocalClient(), _services!),
         };
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)

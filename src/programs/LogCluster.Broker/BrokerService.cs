@@ -68,11 +68,13 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
+        var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
             WaitingBudget = runtime.Budgets.Waiting,
-            Stranded = new(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network)),
+            Stranded = stranded,
+            Rpc = RpcHandlers.ForBroker(replicas, services, new(quorum, runtime), stranded),
         };
         _server = services.Listeners.Open(apis.WithGateway(table, _metrics?.Gateway), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);

@@ -100,18 +100,7 @@ internal sealed class KafkaApis(
         return
         [
             new ApiVersionsHandler(_metadata, quorum.Raft, settings.Self, clusterId, isController, runtime.Version),
-            new DescribeClusterHandler(
-                _metadata,
-                quorum.Raft,
-                _advertised,
-                services.Traffic,
-                new ControllerPrograms(quorum, runtime),
-                replicas.Amqp.ManageForToolAsync,
-                replicas.Backup.ServeAsync,
-                replicas.Schemas.ServeAsync,
-                clusterId,
-                isController
-            ),
+            new DescribeClusterHandler(_metadata, quorum.Raft, _advertised, clusterId, isController),
             new DescribeQuorumHandler(controller),
             .. ControllerApis.ForClients(controller),
             new CreateTopicsHandler(topics),
@@ -185,7 +174,7 @@ internal sealed class KafkaApis(
             new DescribeShareGroupOffsetsHandler(queues, share, new EndOffsets(replicas.Partitions, queues.Services.Router), _metadata),
             new AlterShareGroupOffsetsHandler(queues, share, services.ShareStateTopic, _metadata),
             new DeleteShareGroupOffsetsHandler(queues, share, _metadata),
-            .. ShareStateApis.Of(queues.Coordinator, queues, replicas.Amqp.Receive),
+            .. ShareStateApis.Of(queues.Coordinator),
         ];
     }
 
@@ -202,7 +191,7 @@ internal sealed class KafkaApis(
             new WriteTxnMarkersHandler(transactions.Markers, runtime.Budgets.InterBroker),
             new DescribeTransactionsHandler(transactions.Coordinator),
             new ListTransactionsHandler(transactions.Coordinator),
-            new DescribeProducersHandler(services.Partitions, replicas.Exchanges.Led, _metadata, runtime.Time),
+            new DescribeProducersHandler(services.Partitions, _metadata, runtime.Time),
         ];
     }
 

@@ -3,7 +3,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Rules;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Broker.Tests.Backups;
 
@@ -30,7 +30,7 @@ internal static class BackedUpCluster
     public static BackupRequest TopicNamed(string name, string newName = "", long atMs = -1) =>
         new()
         {
-            Scope = (sbyte)RestoreScope.Topic,
+            Scope = RestoreScope.Topic,
             Name = name,
             NewName = newName,
             AtMs = atMs,
@@ -39,7 +39,7 @@ internal static class BackedUpCluster
     public static BackupRequest Everything(string key = "") =>
         new()
         {
-            Scope = (sbyte)RestoreScope.All,
+            Scope = RestoreScope.All,
             Address = Address,
             Key = key,
         };
@@ -53,9 +53,8 @@ internal static class BackedUpCluster
 
     public static async Task<BackupResponse> TryAsync(this TestConnection connection, BackupAction action, BackupRequest? request = null)
     {
-        (request ??= new()).Action = (sbyte)action;
-        var response = await connection.CallAsync(new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) }, version: 0);
-        return VersionPrefix.Decode<BackupResponse>(response.Backup)!;
+        var result = await new TestRpc(connection).CallAsync(RpcCalls.Of(action)!, request ?? new());
+        return result.Response ?? new() { ErrorCode = result.Code, ErrorMessage = result.Error!.Message! };
     }
 
     /// <summary>Repeats the call after an error that may pass, and expects success.</summary>
@@ -101,7 +100,7 @@ internal static class BackedUpCluster
         for (; report.IsRunning; await cluster.Delay(PollPause))
             report = (await cluster.OperateAsync(BackupAction.DescribeRestore)).Restore!;
         Assert.True(report.Problem.Length == 0, report.Problem);
-        var failed = report.Items.FindAll(item => (RestoreState)item.State == RestoreState.Failed);
+        var failed = report.Items.FindAll(item => item.State == RestoreState.Failed);
         Assert.True(
             failing.SequenceEqual(failed.Select(item => item.Name), StringComparer.Ordinal),
             string.Concat(failed.Select(item => item.Problem))

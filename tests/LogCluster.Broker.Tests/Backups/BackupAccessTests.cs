@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
@@ -81,7 +80,7 @@ public sealed class BackupAccessTests
         {
             var request = new BackupRequest
             {
-                Scope = (sbyte)RestoreScope.Tenant,
+                Scope = RestoreScope.Tenant,
                 Name = "shop",
                 Address = Address,
                 Key = Key,

@@ -1,7 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
-using LogCluster.Rules;
+using LogCluster.Protocol;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;

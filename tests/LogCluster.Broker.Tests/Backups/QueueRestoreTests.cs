@@ -1,7 +1,6 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
 namespace LogCluster.Broker.Tests.Backups;
@@ -101,7 +100,7 @@ public sealed class QueueRestoreTests
     private static BackupRequest Jobs(string newName = "") =>
         new()
         {
-            Scope = (sbyte)RestoreScope.Queue,
+            Scope = RestoreScope.Queue,
             Name = "jobs",
             NewName = newName,
         };

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Registrations;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Protocol;
 using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
@@ -20,7 +21,7 @@ public sealed class SchemaRestoreTests
             await target.RestoreAsync(
                 new()
                 {
-                    Scope = (sbyte)scope,
+                    Scope = scope,
                     Name = "t",
                     Address = Address,
                 }

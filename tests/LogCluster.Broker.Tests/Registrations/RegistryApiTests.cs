@@ -159,7 +159,7 @@ public sealed class RegistryApiTests
                 await node.ExpectAsync("IMPORT", "PUT /mode/new", "{'mode':'IMPORT'}");
                 await node.RefusesAsync(40301, "POST /subjects/new/versions", Body("'null'", ",'id':2147483647"));
                 Assert.Equal(
-                    404,
+                    403,
                     (
                         await node.CallAsync(
                             new DescribeClusterRequest { RegistryCall = "GET /schemas/ids/1", RegistryCaller = "User:root at ::1" },

@@ -5,6 +5,7 @@ using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation;
 
 namespace LogCluster.Broker.Tests.Shipping;
@@ -102,7 +103,7 @@ public sealed class ShipperTests
 
         public bool IsEmpty => _state.Left.IsEmpty;
 
-        public string? WaitReason => null;
+        public WaitReason? WaitReason => null;
 
         /// <summary>A leader may fail before or after its commit is replicated.</summary>
         public Task<bool> RunAndReplicateAsync(Action step)

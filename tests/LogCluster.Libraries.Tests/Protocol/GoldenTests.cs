@@ -36,13 +36,15 @@ public sealed class GoldenTests
             typeof(QueueNotes),
             typeof(QueueOutline),
             typeof(DeclaredNotes),
-            typeof(BackupRequest),
-            typeof(BackupResponse),
+            typeof(BackupPoint),
             typeof(GroupNotes),
             typeof(TrafficReport),
             typeof(OffsetChangeKey),
             typeof(OffsetChangeValue),
             typeof(Shared),
+            .. SchemaFiles
+                .Read("src/foundations/LogCluster.Protocol/Schemas/Rpc")
+                .Select(message => SchemaFiles.TypeOf(message.Name).Class),
         ];
         foreach (var type in MessageType.All.ExceptBy(own, type => type.Class))
         {

@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 
@@ -27,7 +26,7 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
     /// <summary>No fault excuses a refusal.</summary>
     protected async Task<BackupResponse> OperateAsync(BackupAction action, BackupRequest? request = null)
     {
-        (request ??= new()).Action = (sbyte)action;
+        (request ??= new()).Action = action;
         BackupResponse result = null!;
         await RepeatAsync(Director, new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) }, version: 0, response =>
         {

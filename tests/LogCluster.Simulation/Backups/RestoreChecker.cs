@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Records;
-using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 
@@ -56,7 +55,7 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
     {
         var request = new BackupRequest
         {
-            Scope = (sbyte)RestoreScope.All,
+            Scope = RestoreScope.All,
             Address = BackupScenario.Address,
             AtMs = atMs,
             BytesPerSecond = Random.Next(10_000, 100_000),
@@ -68,8 +67,8 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
             ).Restore;
         if (report.TimeMs != atMs)
             throw World.Fail($"the restore has taken the point of {report.TimeMs} for {atMs}");
-        if (report.Items.Find(item => (RestoreState)item.State != RestoreState.Restored) is { } missing)
-            throw World.Fail($"{missing.Name} is {(RestoreState)missing.State}: {missing.Problem}");
+        if (report.Items.Find(item => item.State != RestoreState.Restored) is { } missing)
+            throw World.Fail($"{missing.Name} is {missing.State}: {missing.Problem}");
     }
 
     private async Task<int> FetchPositionAsync()

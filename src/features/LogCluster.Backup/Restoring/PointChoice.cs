@@ -1,6 +1,5 @@
 using System.Globalization;
 using LogCluster.Backup.Runtime;
-using LogCluster.Rules;
 using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Restoring;
@@ -42,7 +41,7 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
     }
 
     private string Wanted =>
-        (RestoreScope)request.Scope switch
+        request.Scope switch
         {
             RestoreScope.Topic => $"topic {request.Name}",
             RestoreScope.Queue => $"queue {request.Name}",

@@ -1,4 +1,3 @@
-using LogCluster.Backup.Rounds;
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using static LogCluster.Protocol.BackupPoint;
@@ -24,7 +23,7 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
             {
                 var next = NextOf(extents, reached);
                 var endOffset = Math.Clamp(
-                    (await SendAsync(topic, saved, StepKind.Fill, next)).CopiedOffset,
+                    (await SendAsync(topic, saved, RpcCalls.FillLog, next)).LogEndOffset,
                     saved.StartOffset,
                     saved.EndOffset
                 );
@@ -34,7 +33,7 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
                 await _pacer.PayAsync(next.Sum(extent => (long)extent.LengthBytes), retries.Stop);
                 if (reached < saved.EndOffset)
                     return;
-                await SendAsync(topic, saved, StepKind.Finish, []);
+                await SendAsync(topic, saved, RpcCalls.FinishLog, []);
                 isFinished = true;
             });
         }
@@ -55,19 +54,23 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
         return next;
     }
 
-    private async Task<SavedPartition> SendAsync(PlannedTopic topic, SavedPartition saved, StepKind kind, List<Extent> extents)
+    private Task<RestoreLogResponse> SendAsync(
+        PlannedTopic topic,
+        SavedPartition saved,
+        RpcCall<RestoreLogRequest, RestoreLogResponse> call,
+        List<Extent> extents
+    )
     {
         var target = node.Image.FindTopic(topic.Id) ?? throw new InvalidDataException("it was deleted during its restore");
-        var excerpt = ClusterCut.ExcerptOf(topic.Saved, [saved]);
-        excerpt.Extents = extents;
-        var step = new BackupStep
+        var request = new RestoreLogRequest
         {
             Address = plan.Address,
             BackupId = plan.Archive.Id,
+            SourceId = topic.Saved.Id,
             TargetId = topic.Id,
+            Partition = saved,
+            Extents = extents,
         };
-        return (await steps.SendAsync(StepSender.LeaderOf(target, saved.Index), kind, new() { Topics = [excerpt] }, step))
-            .Topics[0]
-            .Partitions[0];
+        return steps.SendAsync(StepSender.LeaderOf(target, saved.Index), call, request);
     }
 }

@@ -1,5 +1,4 @@
 using LogCluster.Protocol.MetadataRecords;
-using LogCluster.Rules;
 using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Restoring;
@@ -47,7 +46,7 @@ internal sealed record PlannedTopic(
 
     public List<SavedShare> Shares { get; } = [];
 
-    public bool IsPending => (RestoreState)Item.State == RestoreState.Pending;
+    public bool IsPending => Item.State == RestoreState.Pending;
 }
 
 /// <param name="Target">The queue with its new id and names.</param>

@@ -4,7 +4,6 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 using static LogCluster.Protocol.BackupPoint;
 
 namespace LogCluster.Backup.Restoring;
@@ -36,7 +35,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var plan = new RestorePlan(request, choice.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         planner.PlanTopicsAndQueues();
-        var shards = await steps.SendToShardsAsync(InternalTopic.Offsets, image, StepKind.ReadPositions);
+        var shards = await steps.SendToShardsAsync(InternalTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
         planner.PlanPositions(shards.SelectMany(shard => shard.Positions));
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
@@ -66,7 +65,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         }
 
         Selection.Queues.ForEach(PlanQueue);
-        if (!Selection.IsWide && plan.Report.Items[0] is { State: (sbyte)RestoreState.Exists } taken)
+        if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken)
             throw new InvalidDataException(
                 $"the {taken.Kind} {taken.Name} exists, and a restore never writes over one; give the copy another name with --as"
                     + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
@@ -89,7 +88,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             {
                 Kind = kind,
                 Name = name,
-                State = (sbyte)state,
+                State = state,
                 Problem = problem,
             }
         );
@@ -106,7 +105,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             Request.ReplicationFactor > 0
                 ? Request.ReplicationFactor
                 : (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
-        if ((RestoreState)item.State != RestoreState.Pending || StateOf(topic, name) != RestoreState.Pending)
+        if (item.State != RestoreState.Pending || StateOf(topic, name) != RestoreState.Pending)
             return null;
         // Throttles name the brokers of the source.
         var settings = Selection
@@ -156,9 +155,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var topic = saved.OwnsTopic
             ? PlanTopic(_saved[saved.Topic], target.Topic, item, target.Id)
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
-        if ((RestoreState)item.State == RestoreState.Pending)
+        if (item.State == RestoreState.Pending)
             plan.Queues.Add(new(saved, target, topic, item));
-        if (Selection.Scope == RestoreScope.Queue && (RestoreState)item.State == RestoreState.Pending)
+        if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
             plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "open message")}.");
     }
 

@@ -28,7 +28,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 
     private IEnumerable<PlannedTopic> Topics => plan.Topics.Where(topic => topic.IsPending);
 
-    private IEnumerable<PlannedQueue> Queues => plan.Queues.Where(queue => (RestoreState)queue.Item.State == RestoreState.Pending);
+    private IEnumerable<PlannedQueue> Queues => plan.Queues.Where(queue => queue.Item.State == RestoreState.Pending);
 
     public async Task RunAsync()
     {
@@ -59,10 +59,10 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         if (plan.BrokerSettings.Count > 0)
             await retries.RunAsync(() => node.ConfigureAsync([ConfigResource.AllBrokers], plan.BrokerSettings));
         // Producers of the source may still run, and reach this cluster under the same address.
-        var unused = new BackupPoint { NextProducerId = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
+        var unused = new SkipProducerIdsRequest { FirstIdMin = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
         if (plan.Archive.Id != node.BackupId)
             await retries.RunAsync(() =>
-                node.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, StepKind.SkipProducerIds, unused))
+                node.LiveBrokers.ForEachAsync(1, broker => steps.SendAsync(broker, RpcCalls.SkipProducerIds, unused))
             );
     }
 
@@ -145,16 +145,16 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 
     private async Task AppendAsync(IEnumerable<IMetadataRecord> records)
     {
-        var request = new AllocateProducerIdsRequest
+        var request = new RestoreMetadataRequest
         {
             BrokerId = node.Self.Value,
             BrokerEpoch = node.Image.Brokers[node.Self].Epoch,
-            RestoredRecords = SavedMetadata.Encode(records),
+            Records = SavedMetadata.Encode(records),
         };
-        var response = await node.Controller.AllocateProducerIdsAsync(request);
-        BackupContext.Check(response.ErrorCode);
-        if (response.ProducerIdLen > 0)
+        var result = await node.Controller.RestoreMetadataAsync(request, node.Image);
+        if (result.Code == ErrorCode.UnsupportedVersion)
             throw new InvalidDataException("the controller runs Apache Kafka, or a version without backups");
+        BackupContext.Check(result.Code, result.Error?.Message);
         await node.FetchImageAsync();
     }
 
@@ -166,7 +166,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         return retries.ForEachAsync(groups.SelectMany(group => group.Chunk(RecordsPerRequest)), async some =>
         {
             await node.OffsetsTopic.FindOrCreateAsync();
-            await steps.SendAsync(InternalTopic.Offsets, some[0].Group, StepKind.WritePositions, new() { Positions = [.. some] });
+            await steps.SendAsync(InternalTopic.Offsets, some[0].Group, RpcCalls.RestoreGroupOffsets, new() { Positions = [.. some] });
         });
     }
 
@@ -184,12 +184,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         {
             await node.ShareStateTopic.FindOrCreateAsync();
             var key = new ShareKey(share.Group, new(share.TopicId, share.Partition));
-            await steps.SendAsync(InternalTopic.ShareState, $"{key}", StepKind.WriteShare, new() { Shares = [share] });
+            await steps.SendAsync(InternalTopic.ShareState, $"{key}", RpcCalls.RestoreShareState, new() { Share = share });
         });
         await retries.ForEachAsync(shares.GroupBy(share => share.Group, StringComparer.Ordinal), async group =>
         {
             await node.OffsetsTopic.FindOrCreateAsync();
-            await steps.SendAsync(InternalTopic.Offsets, group.Key, StepKind.CreateShareGroup, new() { Shares = [.. group] });
+            await steps.SendAsync(InternalTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
         });
 
         static SavedShare Translate(SavedShare share, string group, Uuid topicId) =>
@@ -231,8 +231,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         foreach (var topic in Topics.Where(topic => image.FindTopic(topic.Id) is null))
             Fail(topic.Item, "it was deleted during its restore");
         await node.ConfigureAsync(Topics.Select(topic => ConfigResource.Topic(topic.Name)), (MetadataImage.RestoreIncompleteKey, null));
-        var restored = plan.Report.Items.FindAll(item => (RestoreState)item.State == RestoreState.Pending);
-        restored.ForEach(item => item.State = (sbyte)RestoreState.Restored);
+        var restored = plan.Report.Items.FindAll(item => item.State == RestoreState.Pending);
+        restored.ForEach(item => item.State = RestoreState.Restored);
         var names = Excerpt.OfNames(restored.ConvertAll(item => item.Name));
         if (restored.Count > 0)
             node.Log.LogTopicRestored(names, plan.Archive.Place);
@@ -253,7 +253,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     {
         try
         {
-            if ((RestoreState)item.State == RestoreState.Pending)
+            if (item.State == RestoreState.Pending)
                 await action();
         }
         catch (InvalidDataException e)
@@ -264,7 +264,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 
     private void Fail(BackupResponse.RestoreItem item, string problem)
     {
-        (item.Problem, item.State) = (problem, (sbyte)RestoreState.Failed);
+        (item.Problem, item.State) = (problem, RestoreState.Failed);
         node.Log.LogRestoreFailed($"{item.Name}: {problem}");
     }
 }

@@ -57,10 +57,10 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
         while (await registry.FindMissingAsync(saved) is ([_, ..] missing, var offset))
         {
             var topic = node.Image.FindTopic(RegistryCall.Topic) ?? throw new IOException($"{RegistryCall.Topic} cannot be created");
-            var step = new BackupStep { SchemasOffset = offset };
+            var request = new RestoreSchemasRequest { Offset = offset };
             foreach (var record in FirstBatchOf(missing))
-                step.Schemas.Add(new() { Key = record.Key!.Value, Value = record.Value!.Value });
-            await steps.SendAsync(StepSender.LeaderOf(topic, 0), StepKind.WriteSchemas, new(), step);
+                request.Records.Add(new() { Key = record.Key!.Value, Value = record.Value!.Value });
+            await steps.SendAsync(StepSender.LeaderOf(topic, 0), RpcCalls.RestoreSchemas, request);
         }
     }
 

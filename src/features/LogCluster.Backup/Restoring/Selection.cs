@@ -42,7 +42,7 @@ internal sealed class Selection
     /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
     public SavedTopic? Schemas => Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !_request.Topics.Contains(topic.Name));
 
-    public RestoreScope Scope => (RestoreScope)_request.Scope;
+    public RestoreScope Scope => _request.Scope;
 
     /// <summary>It is about a tenant or the cluster, and so also about things that belong to no topic.</summary>
     public bool IsWide => Scope is RestoreScope.Tenant or RestoreScope.All;

@@ -119,12 +119,21 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
     /// <summary>A broker that misses this keeps its records until the next point.</summary>
     private Task ReleaseAsync(BackupPoint point)
     {
-        var excerpt = new BackupPoint { Topics = point.Topics.ConvertAll(topic => ClusterCut.ExcerptOf(topic, topic.Partitions)) };
+        var logs =
+            from topic in point.Topics
+            from saved in topic.Partitions
+            select new ReleaseLogsRequest.CopiedLog
+            {
+                TopicId = topic.Id,
+                Partition = saved.Index,
+                CopiedOffset = saved.CopiedOffset,
+            };
+        var request = new ReleaseLogsRequest { Logs = [.. logs] };
         return node.LiveBrokers.ForEachAsync(StepSender.StepsAtOnce, async broker =>
         {
             try
             {
-                await steps.SendAsync(broker, StepKind.Release, excerpt);
+                await steps.SendAsync(broker, RpcCalls.ReleaseLogs, request);
             }
             catch (IOException)
             {

@@ -32,7 +32,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         if ((await AwaitMarkersAsync(first))[InternalTopic.Offsets.Name].FirstOrDefault() is { } problem)
             throw new IOException(problem);
         FollowTopics(first);
-        await MarkAsync(first, StepKind.MarkStates);
+        await MarkAsync(first, RpcCalls.MarkStates);
         await ReadProgressAsync(first);
         _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
 
@@ -43,9 +43,9 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         _point.Topics.RemoveAll(topic =>
             second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
         );
-        await MarkAsync(second, StepKind.MarkEnds);
+        await MarkAsync(second, RpcCalls.MarkEnds);
         // A schema is registered before its first record, so its mark must come after those of the records.
-        await MarkAsync(second, StepKind.MarkEnds, only: RegistryCall.Topic);
+        await MarkAsync(second, RpcCalls.MarkEnds, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
             throw new IOException($"{RegistryCall.Topic} has just been created");
@@ -65,8 +65,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         return (_point, second);
     }
 
-    /// <summary>The part of a topic that a step needs.</summary>
-    public static SavedTopic ExcerptOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
+    private static MarkLogsRequest.TopicMarks MarksOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
         new()
         {
             Name = topic.Name,
@@ -83,11 +82,13 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
     {
         _point.Positions =
         [
-            .. (await steps.SendToShardsAsync(InternalTopic.Offsets, image, StepKind.ReadPositions)).SelectMany(shard => shard.Positions),
+            .. (await steps.SendToShardsAsync(InternalTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(shard =>
+                shard.Positions
+            ),
         ];
         _point.Shares =
         [
-            .. (await steps.SendToShardsAsync(InternalTopic.ShareState, image, StepKind.ReadShares)).SelectMany(shard => shard.Shares),
+            .. (await steps.SendToShardsAsync(InternalTopic.ShareState, image, RpcCalls.ReadShareStates)).SelectMany(shard => shard.Shares),
         ];
     }
 
@@ -95,7 +96,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
     private async Task<ILookup<string, string>> AwaitMarkersAsync(MetadataImage image)
     {
         var shards = node.Rules.WaitsForMarkers
-            ? await steps.SendToShardsAsync(InternalTopic.Transactions, image, StepKind.AwaitMarkers)
+            ? await steps.SendToShardsAsync(InternalTopic.Transactions, image, RpcCalls.AwaitMarkers)
             : [];
         return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
     }
@@ -128,16 +129,16 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         }
     }
 
-    private Task MarkAsync(MetadataImage image, StepKind kind, string? only = null)
+    private Task MarkAsync(MetadataImage image, RpcCall<MarkLogsRequest, MarkLogsResponse> call, string? only = null)
     {
         var byLeader =
             from topic in _point.Topics
             where topic.Problem.Length == 0 && (only is null || topic.Name == only)
             from led in topic.Partitions.GroupBy(saved => image.Topics[topic.Name].Partitions[saved.Index].Leader)
-            group (Topic: topic, Excerpt: ExcerptOf(topic, led)) by led.Key;
+            group (Topic: topic, Marks: MarksOf(topic, led)) by led.Key;
         return byLeader.ForEachAsync(int.MaxValue, async led =>
         {
-            var results = await TryMarkAsync(led.Key, kind, [.. led.Select(one => one.Excerpt)]);
+            var results = await TryMarkAsync(led.Key, call, [.. led.Select(one => one.Marks)]);
             foreach (var ((topic, _), result) in led.Zip(results))
             {
                 result.Partitions.ForEach(marked => topic.Partitions[marked.Index] = marked);
@@ -147,17 +148,24 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         });
     }
 
-    private async Task<List<SavedTopic>> TryMarkAsync(NodeId leader, StepKind kind, List<SavedTopic> topics)
+    private async Task<List<MarkLogsResponse.TopicResult>> TryMarkAsync(
+        NodeId leader,
+        RpcCall<MarkLogsRequest, MarkLogsResponse> call,
+        List<MarkLogsRequest.TopicMarks> topics
+    )
     {
         try
         {
             return leader == NodeId.None
-                ? topics.ConvertAll(topic => new SavedTopic { Problem = $"{topic.Name}-{topic.Partitions[0].Index} has no leader" })
-                : (await steps.SendAsync(leader, kind, new() { Topics = topics })).Topics;
+                ? topics.ConvertAll(topic => new MarkLogsResponse.TopicResult
+                {
+                    Problem = $"{topic.Name}-{topic.Partitions[0].Index} has no leader",
+                })
+                : (await steps.SendAsync(leader, call, new() { Topics = topics })).Topics;
         }
         catch (IOException e)
         {
-            return topics.ConvertAll(_ => new SavedTopic { Problem = e.Message });
+            return topics.ConvertAll(_ => new MarkLogsResponse.TopicResult { Problem = e.Message });
         }
     }
 }

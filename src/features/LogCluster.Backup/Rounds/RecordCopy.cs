@@ -82,18 +82,19 @@ internal sealed class RecordCopy(BackupContext node, StepSender steps, BackupTer
 
     private async Task CopyAsync(NodeId leader, Turn turn)
     {
-        var step = new BackupStep
+        var request = new CopyPackRequest
         {
             Address = term.Address,
             BackupId = term.Archive.Id,
             Pack = NextName("pack"),
             BytesMax = (int)Math.Min(PackBytesMax, node.Config.BackupMaxBytesPerSecond),
+            Topic = turn.Topic.Name,
+            TopicId = turn.Topic.Id,
+            Partitions = turn.Partitions,
         };
-        var copied = (
-            await steps.SendAsync(leader, StepKind.Copy, new() { Topics = [ClusterCut.ExcerptOf(turn.Topic, turn.Partitions)] }, step)
-        ).Topics[0];
+        var copied = await steps.SendAsync(leader, RpcCalls.CopyPack, request);
         if (copied.Extents.FindLast(extent => extent.LengthBytes > 0) is { } last)
-            await term.Archive.ConfirmAsync(copied.Id, last);
+            await term.Archive.ConfirmAsync(copied.TopicId, last);
         lock (turn.Topic.Extents)
         {
             turn.Topic.Extents.AddRange(copied.Extents);

@@ -13,9 +13,13 @@ internal sealed class CoordinatorSteps(BackupContext node)
     private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan MarkerTimeMax = TimeSpan.FromSeconds(2);
 
-    public async Task ReadPositionsAsync(int shard, BackupPoint excerpt) =>
-        excerpt.Positions = (await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(InternalTopic.Offsets, shard)).ConvertAll(
-            one => new SavedPosition
+    /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
+    public async Task<SavedOffsetList> ReadPositionsAsync(int shard)
+    {
+        var positions = await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(InternalTopic.Offsets, shard);
+        return new()
+        {
+            Positions = positions.ConvertAll(one => new SavedPosition
             {
                 Group = one.GroupId,
                 Topic = one.Partition.Topic,
@@ -23,11 +27,14 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 Partition = one.Partition.Partition,
                 Offset = one.Offset,
                 Metadata = one.Metadata,
-            }
-        );
+            }),
+        };
+    }
 
-    public async Task ReadSharesAsync(int shard, BackupPoint excerpt)
+    /// <summary>Returns the share partition states in one partition of <c>__share_group_state</c>.</summary>
+    public async Task<SavedShareList> ReadSharesAsync(int shard)
     {
+        var response = new SavedShareList();
         foreach (var (key, state) in await node.Queues.Coordinator.ListAsync(shard) ?? throw NotReady(InternalTopic.ShareState, shard))
         {
             var value = new ShareSnapshotValue
@@ -37,7 +44,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 Notes = VersionPrefix.Encode(state.Notes),
                 StateBatches = [.. state.Ranges.Select(range => range.ToBatch())],
             };
-            excerpt.Shares.Add(
+            response.Shares.Add(
                 new()
                 {
                     Group = key.GroupId,
@@ -47,12 +54,14 @@ internal sealed class CoordinatorSteps(BackupContext node)
                 }
             );
         }
+
+        return response;
     }
 
     /// <summary>
-    /// Waits for the markers of the transactions that are committing now. The excerpt gets the topics that still lack one.
+    /// Waits for the markers of the transactions that are committing now. Returns the topics that still lack one.
     /// </summary>
-    public async Task AwaitMarkersAsync(int shard, BackupPoint excerpt)
+    public async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard)
     {
         var startedAt = node.Time.GetTimestamp();
         var missing = await ListAsync();
@@ -62,11 +71,12 @@ internal sealed class CoordinatorSteps(BackupContext node)
             missing = [.. missing.Intersect(await ListAsync())];
         }
 
-        excerpt.Topics = missing.ConvertAll(one => new SavedTopic
+        var topics = missing.ConvertAll(one => new AwaitMarkersResponse.UnmarkedTopic
         {
             Name = one.Partition.Topic,
             Problem = $"{one.Partition} lacks the marker of a committed transaction",
         });
+        return new() { Topics = topics };
 
         async Task<List<(long Offset, TopicPartition Partition)>> ListAsync() =>
             await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(InternalTopic.Transactions, shard);
@@ -100,11 +110,11 @@ internal sealed class CoordinatorSteps(BackupContext node)
             BackupContext.Check(fault.Code);
     }
 
-    public async Task WriteSchemasAsync(BackupStep step)
+    public async Task WriteSchemasAsync(RestoreSchemasRequest request)
     {
         if (
             !await node.RequireRegistry()
-                .TryRestoreAsync(step.Schemas.ConvertAll(one => new StateRecord(one.Key, one.Value)), step.SchemasOffset)
+                .TryRestoreAsync(request.Records.ConvertAll(one => new StateRecord(one.Key, one.Value)), request.Offset)
         )
             throw new IOException("the schemas cannot be written, or another registry still runs");
     }

@@ -20,16 +20,16 @@ internal sealed class LogFiller
 
     private readonly BackupContext _node;
     private readonly BackupArchive _archive;
-    private readonly SavedTopic _topic;
+    private readonly RestoreLogRequest _request;
     private readonly SavedPartition _saved;
     private readonly Partition _led;
     private readonly LeaderEpoch _epoch;
 
-    public LogFiller(BackupContext node, BackupStep step, SavedTopic topic)
+    public LogFiller(BackupContext node, RestoreLogRequest request)
     {
-        (_node, _topic, _saved) = (node, topic, topic.Partitions[0]);
-        _archive = new(node.Places.At(step.Address), step.BackupId);
-        _led = node.Partitions.Find(step.TargetId, _saved.Index)
+        (_node, _request, _saved) = (node, request, request.Partition);
+        _archive = new(node.Places.At(request.Address), request.BackupId);
+        _led = node.Partitions.Find(request.TargetId, _saved.Index)
             ?? throw new IOException($"broker {node.Self} lacks partition {_saved.Index}");
         _epoch = _led.Leadership.Epoch;
         CheckLeading();
@@ -39,23 +39,22 @@ internal sealed class LogFiller
 
     private long EndOffset => _led.Log.LogEndOffset;
 
-    /// <summary>Appends the extents that continue the log, and sets the copied offset of the excerpt to where it then ends.</summary>
-    public async Task FillAsync()
+    /// <summary>Appends the extents that continue the log, and returns the new log end offset.</summary>
+    public async Task<RestoreLogResponse> FillAsync()
     {
         if (_node.Partitions.Directories.Of(_led.Log).LacksHeadroom())
             throw new IOException($"the disk of broker {_node.Self} is nearly full");
         // The followers fetch the last step while this one downloads.
         var formerEnd = EndOffset;
-        var wanted = new Queue<Extent>(_topic.Extents.Where(extent => extent.EndOffset > formerEnd));
+        var wanted = new Queue<Extent>(_request.Extents.Where(extent => extent.EndOffset > formerEnd));
         if (wanted.TryPeek(out var first) && first.FromOffset <= Math.Max(formerEnd, _saved.StartOffset))
             await AppendAllAsync(wanted);
         await WaitForReplicasAsync(formerEnd);
-        _saved.CopiedOffset = EndOffset;
-        _topic.Extents.Clear();
+        return new() { LogEndOffset = EndOffset };
     }
 
     /// <summary>Gives a log that has all its records its start, ends its open transactions, and makes it durable.</summary>
-    public async Task FinishAsync()
+    public async Task<RestoreLogResponse> FinishAsync()
     {
         if (_saved.StartOffset == _saved.EndOffset)
             SkipTo(_saved.EndOffset);
@@ -67,8 +66,14 @@ internal sealed class LogFiller
             RestoredExchange.Rewind(_led, _epoch, _saved.StateOffset, _node.Exchanges);
         await WaitForReplicasAsync(EndOffset);
         _led.Log.Flush();
-        if (_saved.StartOffset == 0)
-            return;
+        if (_saved.StartOffset > 0)
+            await AdvanceStartOffsetAsync();
+        return new() { LogEndOffset = EndOffset };
+    }
+
+    /// <summary>Deletes the offsets below the saved log start offset, and waits until the followers have done the same.</summary>
+    private async Task AdvanceStartOffsetAsync()
+    {
         var (error, _, lowWatermark) = _led.DeleteBelow(_saved.StartOffset, RemovalCause.Request);
         if (
             error != ErrorCode.None
@@ -93,7 +98,7 @@ internal sealed class LogFiller
                     else if (!budget.TryAcquire(next.LengthBytes))
                         break;
                     var buffer = new PooledBuffer(next.LengthBytes, budget);
-                    loading.Enqueue((wanted.Dequeue(), buffer, _archive.ReadAsync(_topic.Id, next, buffer.Memory)));
+                    loading.Enqueue((wanted.Dequeue(), buffer, _archive.ReadAsync(_request.SourceId, next, buffer.Memory)));
                 }
 
                 var (extent, loaded, done) = loading.Dequeue();

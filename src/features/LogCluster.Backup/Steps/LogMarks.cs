@@ -31,7 +31,7 @@ internal sealed class LogMarks(BackupContext node)
         && (compacted, replica.Leadership.Epoch.Value) != (saved.CompactedOffset, saved.LeaderEpoch);
 
     /// <summary>The first mark of a round. It also decides from where each log is copied, and keeps those records.</summary>
-    public Task MarkStatesAsync(BackupPoint excerpt) => ForEachAsync(excerpt, async (led, saved) =>
+    public Task<MarkLogsResponse> MarkStatesAsync(MarkLogsRequest request) => ForEachAsync(request, async (led, saved) =>
         {
             // The state of an exchange needs no record below an earlier log start offset.
             var startOffset = led.Log.LogStartOffset;
@@ -47,22 +47,18 @@ internal sealed class LogMarks(BackupContext node)
             led.BackedUpOffset = Math.Min(led.BackedUpOffset, saved.CopiedOffset);
         });
 
-    public Task MarkEndsAsync(BackupPoint excerpt) =>
-        ForEachAsync(excerpt, async (led, saved) => SetEnd(saved, led.Log, await FindHighWatermarkAsync(led)));
+    public Task<MarkLogsResponse> MarkEndsAsync(MarkLogsRequest request) =>
+        ForEachAsync(request, async (led, saved) => SetEnd(saved, led.Log, await FindHighWatermarkAsync(led)));
 
     /// <summary>A point is written, so the replicas on this broker may remove what it has.</summary>
-    public Task ReleaseAsync(BackupPoint excerpt)
+    public Task ReleaseAsync(ReleaseLogsRequest request)
     {
-        foreach (var topic in excerpt.Topics)
+        foreach (var log in request.Logs)
         {
-            foreach (var saved in topic.Partitions)
-            {
-                if (node.Partitions.Find(topic.Id, saved.Index) is { } replica)
-                    Release(replica, saved.CopiedOffset);
-            }
+            if (node.Partitions.Find(log.TopicId, log.Partition) is { } replica)
+                Release(replica, log.CopiedOffset);
         }
 
-        excerpt.Topics.Clear();
         return Task.CompletedTask;
     }
 
@@ -123,10 +119,12 @@ internal sealed class LogMarks(BackupContext node)
         ?? throw new IOException($"the new leader of {led.TopicPartition} waits for its replicas");
 
     /// <summary>A partition that fails costs only its topic.</summary>
-    private async Task ForEachAsync(BackupPoint excerpt, Func<Partition, SavedPartition, Task> mark)
+    private async Task<MarkLogsResponse> ForEachAsync(MarkLogsRequest request, Func<Partition, SavedPartition, Task> mark)
     {
-        foreach (var topic in excerpt.Topics)
+        var response = new MarkLogsResponse();
+        foreach (var topic in request.Topics)
         {
+            response.Topics.Add(new() { Partitions = topic.Partitions });
             try
             {
                 foreach (var saved in topic.Partitions)
@@ -138,8 +136,10 @@ internal sealed class LogMarks(BackupContext node)
             }
             catch (Exception e) when (BackupContext.IsExpected(e))
             {
-                topic.Problem = e.Message;
+                response.Topics[^1].Problem = e.Message;
             }
         }
+
+        return response;
     }
 }

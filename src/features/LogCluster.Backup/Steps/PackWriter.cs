@@ -16,29 +16,32 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     private PooledBuffer _buffer = first;
     private int _length;
 
-    /// <summary>Gives the excerpt the new extents, and the offsets that they reach.</summary>
-    public static async Task CopyAsync(BackupContext node, BackupStep step, SavedTopic topic)
+    /// <summary>Uploads one pack, and returns the offset range that it contains for each partition.</summary>
+    public static async Task<CopyPackResponse> CopyAsync(BackupContext node, CopyPackRequest request)
     {
+        var response = new CopyPackResponse { TopicId = request.TopicId, Partitions = request.Partitions };
         var budget = node.Runtime.Budgets.Backup;
-        await budget.AcquireAsync(step.BytesMax, cancellation: CancellationToken.None);
-        using var writer = new PackWriter(node, new(step.BytesMax, budget));
-        foreach (var saved in topic.Partitions)
+        await budget.AcquireAsync(request.BytesMax, cancellation: CancellationToken.None);
+        using var writer = new PackWriter(node, new(request.BytesMax, budget));
+        foreach (var saved in response.Partitions)
         {
-            var replica = node.Partitions.Find(topic.Id, saved.Index) ?? throw new IOException($"{topic.Name}-{saved.Index} has moved");
+            var replica = node.Partitions.Find(request.TopicId, saved.Index)
+                ?? throw new IOException($"{request.Topic}-{saved.Index} has moved");
             var extent = await writer.AddAsync(replica, saved);
-            extent.Pack = step.Pack;
+            extent.Pack = request.Pack;
             if (extent.EndOffset > extent.FromOffset)
-                topic.Extents.Add(extent);
+                response.Extents.Add(extent);
             if (saved.CopiedOffset < saved.EndOffset)
                 break;
         }
 
         if (writer._length > 0)
-            await new BackupArchive(node.Places.At(step.Address), step.BackupId).WritePackAsync(
-                topic.Id,
-                step.Pack,
+            await new BackupArchive(node.Places.At(request.Address), request.BackupId).WritePackAsync(
+                request.TopicId,
+                request.Pack,
                 writer._buffer.Memory[..writer._length]
             );
+        return response;
     }
 
     public void Dispose() => _buffer.Dispose();

@@ -1,6 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Rpc;
 
 namespace LogCluster.Backup.Steps;
 
@@ -9,47 +10,54 @@ namespace LogCluster.Backup.Steps;
 /// <see cref="InvalidDataException"/>. Each running step has a connection of its own, because responses keep their order. Thread-safe.
 /// </summary>
 /// <param name="openRouter">Gets the timeout. The node closes its routers.</param>
-internal sealed class StepSender(BackupContext node, StepWorker local, Func<TimeSpan, LeaderRouter> openRouter)
+internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSpan, LeaderRouter> openRouter)
 {
     /// <summary>So many transfers of one broker hide the latency of a bucket.</summary>
     public const int StepsAtOnce = 4;
 
-    private static readonly TimeSpan QuickTimeMax = TimeSpan.FromSeconds(8);
-    private static readonly TimeSpan TransferTimeMax = BackupRepository.CallTimeMax + QuickTimeMax;
+    private readonly List<(NodeId Broker, LeaderRouter Router)> _idle = [];
 
-    private readonly List<(NodeId Broker, TimeSpan Timeout, LeaderRouter Router)> _idle = [];
-
-    /// <summary>Asks the coordinator of a key.</summary>
-    public Task<BackupPoint> SendAsync(InternalTopic coordinators, string key, StepKind kind, BackupPoint excerpt)
+    /// <summary>Sends a step to the group or share coordinator of a key.</summary>
+    public Task SendAsync<TRequest>(InternalTopic coordinators, string key, RpcCall<TRequest, EmptyMessage> call, TRequest request)
+        where TRequest : class, IMessage<TRequest>
     {
         var topic = node.Image.FindTopic(coordinators.Name) ?? throw new IOException($"{coordinators.Name} cannot be created");
-        return SendAsync(LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count)), kind, excerpt);
+        return SendAsync(LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count)), call, request);
     }
 
-    /// <summary>Asks the leader of each partition of a coordinators' topic, and returns the results in their order.</summary>
-    public async Task<BackupPoint[]> SendToShardsAsync(InternalTopic coordinators, MetadataImage image, StepKind kind)
+    /// <summary>Sends a step to the leader of each partition of an internal topic, and returns the responses in partition order.</summary>
+    public async Task<TResponse[]> SendToShardsAsync<TResponse>(
+        InternalTopic coordinators,
+        MetadataImage image,
+        RpcCall<ShardRequest, TResponse> call
+    )
+        where TResponse : class, IMessage<TResponse>
     {
         if (image.FindTopic(coordinators.Name) is not { } topic)
             return [];
-        var results = new BackupPoint[topic.Partitions.Count];
+        var results = new TResponse[topic.Partitions.Count];
         await topic.Partitions.Keys.ForEachAsync(StepsAtOnce, async shard =>
-            results[shard] = await SendAsync(LeaderOf(topic, shard), kind, new(), new() { Shard = shard })
+            results[shard] = await SendAsync(LeaderOf(topic, shard), call, new() { Shard = shard })
         );
         return results;
     }
 
-    /// <param name="step">The further fields that this kind needs.</param>
-    public async Task<BackupPoint> SendAsync(NodeId broker, StepKind kind, BackupPoint excerpt, BackupStep? step = null)
+    /// <summary>Sends a step to a broker, which may be this one.</summary>
+    public async Task<TResponse> SendAsync<TRequest, TResponse>(NodeId broker, RpcCall<TRequest, TResponse> call, TRequest request)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
     {
         if (!node.IsDirector)
             throw new IOException("another broker has taken over");
-        step ??= new();
-        (step.Kind, step.MetadataOffset, step.Excerpt) = ((sbyte)kind, node.Image.NextOffset, VersionPrefix.Encode(excerpt));
-        var timeout = kind is StepKind.Copy or StepKind.Fill or StepKind.Finish ? TransferTimeMax : QuickTimeMax;
-        var result = broker == node.Self ? await local.RunAsync(step) : await SendAsync(broker, step, timeout);
-        if (result.Problem.Length > 0)
-            throw result.IsDamage ? new InvalidDataException(result.Problem) : new IOException(result.Problem);
-        return VersionPrefix.DecodeRecord<BackupPoint>(result.Excerpt, out _);
+        var result = await (broker == node.Self ? local.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request));
+        if (result.IsSuccess)
+            return result.Response;
+        throw result.Code switch
+        {
+            ErrorCode.InvalidRequest or ErrorCode.MessageTooLarge => new InvalidDataException(result.Error.Message),
+            ErrorCode.UnsupportedVersion => new IOException($"broker {broker} runs Apache Kafka, or a version without backups"),
+            _ => (Exception)new IOException(result.Error.Message),
+        };
     }
 
     public static NodeId LeaderOf(TopicImage topic, int partition) =>
@@ -57,18 +65,18 @@ internal sealed class StepSender(BackupContext node, StepWorker local, Func<Time
             ? leader
             : throw new IOException($"{topic.Name}-{partition} has no leader");
 
-    private async Task<BackupStepResult> SendAsync(NodeId broker, BackupStep step, TimeSpan timeout)
+    private async Task<RpcResult<TResponse>> CallRemoteAsync<TRequest, TResponse>(
+        NodeId broker,
+        RpcCall<TRequest, TResponse> call,
+        TRequest request
+    )
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
     {
-        var router = TakeRouter(broker, timeout);
+        var router = TakeRouter(broker, call.Timeout);
         try
         {
-            using var response = await router.SendAsync(
-                broker,
-                new DescribeClusterRequest { BackupStep = VersionPrefix.Encode(step) },
-                version: 0
-            );
-            return VersionPrefix.Decode<BackupStepResult>(response.Body.Backup.ToArray())
-                ?? new() { Problem = $"broker {broker} runs Apache Kafka, or a version without backups" };
+            return await router.RpcTo(broker).CallAsync(call, request);
         }
         catch (IOException e)
         {
@@ -77,7 +85,7 @@ internal sealed class StepSender(BackupContext node, StepWorker local, Func<Time
         finally
         {
             lock (_idle)
-                _idle.Add((broker, timeout, router));
+                _idle.Add((broker, router));
         }
     }
 
@@ -85,7 +93,7 @@ internal sealed class StepSender(BackupContext node, StepWorker local, Func<Time
     {
         lock (_idle)
         {
-            var idle = _idle.FindLast(one => (one.Broker, one.Timeout) == (broker, timeout));
+            var idle = _idle.FindLast(one => one.Broker == broker);
             return _idle.Remove(idle) ? idle.Router : openRouter(timeout);
         }
     }

@@ -8,7 +8,6 @@ using LogCluster.DeliveryEngine.Store;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 using LogCluster.Storage;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
@@ -218,21 +217,16 @@ internal sealed class Exchange
             InDoubt = State.InDoubt,
             Undelivered = State.Unroutable + outboxes.Sum(outbox => outbox.Stored.Count),
             LateMs = Math.Max(0, _context.WallClockMs - oldestMs),
-            WaitReasons =
-            [
-                .. outboxes
-                    .Where(outbox => outbox.WaitReason is not null)
-                    .Select(outbox => $"{WaitReasons.Target}{outbox.Topic} {outbox.WaitReason}"),
-            ],
         };
-        if (_source?.WaitReason is { } reason)
-            report.WaitReasons.Add(reason);
+        foreach (var outbox in outboxes)
+            outbox.WaitReason?.ForTarget(outbox.Topic).AddTo(report);
+        _source?.WaitReason?.AddTo(report);
         if (State.Unroutable > 0)
-            report.WaitReasons.Add(WaitReasons.Unroutable);
+            WaitReasons.Unroutable.AddTo(report);
         if (State.SuspendedCrons > 0)
-            report.WaitReasons.Add(WaitReasons.CronsDenied);
+            WaitReasons.CronsDenied.AddTo(report);
         if (State.Abandoned > 0)
-            report.WaitReasons.Add(WaitReasons.Undecided);
+            WaitReasons.Undecided.AddTo(report);
         var due = outboxes
             .SelectMany(outbox => outbox.Messages, (outbox, message) => Describe(message, $"due for {outbox.Topic}", message.DueMs))
             .Concat(_dispatcher.Unroutable.Select(message => Describe(message, "unroutable", message.DueMs)));

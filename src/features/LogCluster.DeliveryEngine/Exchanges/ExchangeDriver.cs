@@ -1,12 +1,12 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Routing;
+using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.DeliveryEngine.Store;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
@@ -177,7 +177,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     {
         var report = exchange.Report(pendingMax, id);
         if (IsDiskFull)
-            report.WaitReasons.Add(WaitReasons.DiskFull);
+            WaitReasons.DiskFull.AddTo(report);
         return report;
     }
 
@@ -224,6 +224,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 SourceLeft = report.SourceLeft,
                 LateMs = report.LateMs + (long)Tick.TotalMilliseconds,
                 WaitReasons = [failure.Message.TrimEnd('.')],
+                WaitCauses = [new() { Code = WaitCode.Other }],
             }
         );
         if (failure is not IOException)

@@ -6,6 +6,7 @@ using LogCluster.DeliveryEngine.Store;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Rules;
 
@@ -44,10 +45,10 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private int _shipmentCount;
 
     /// <summary>The first message, if the target has just refused it alone, although its settings here allow it.</summary>
-    private (OutgoingRecord Record, string Reason)? _refused;
+    private (OutgoingRecord Record, WaitReason Reason)? _refused;
 
     /// <summary>Why <see cref="_target"/> cannot take the first message. So one that waits is neither kept nor read again.</summary>
-    private (InstructionReader Settings, string Reason)? _obstacle;
+    private (InstructionReader Settings, WaitReason Reason)? _obstacle;
 
     /// <summary>The memory that the first message waits for; 0 if it does not.</summary>
     private long _awaitedBytes;
@@ -69,7 +70,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public bool IsEmpty => stored.Count == 0;
 
-    public string? WaitReason { get; private set; }
+    public WaitReason? WaitReason { get; private set; }
 
     public Sender? Owner => exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(Topic) ?? Caller.TryParse(stored.Owner));
 
@@ -141,7 +142,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             && owners.FindDenial(Owner, StandingWork.RightsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
         )
         {
-            WaitReason = $"{WaitReasons.TargetDenied} {denial}";
+            WaitReason = WaitReasons.TargetDenied(denial);
             return null;
         }
 
@@ -211,7 +212,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             });
     }
 
-    public void OnError(OutgoingBatch batch, ErrorCode error) => WaitReason = $"answers {error} for partition {batch.Partition}";
+    public void OnError(OutgoingBatch batch, ErrorCode error) =>
+        WaitReason = WaitReason.Other($"answers {error} for partition {batch.Partition}");
 
     public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {
@@ -247,7 +249,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         if (bytes <= MemoryBytesMin || memory.FreeBytes >= memory.LimitBytes / 2)
             return true;
         if (_target is { IsWritable: false })
-            WaitReason = "has a partition that is offline, or has too few replicas in sync";
+            WaitReason = WaitReason.Other("has a partition that is offline, or has too few replicas in sync");
         else if (all.Shipments.Bytes - _chargedBytes < memory.LimitBytes && services.LargeShipments.TryBegin(this, bytes))
             return true;
         _awaitedBytes = bytes;
@@ -292,7 +294,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)
         : stored.InFlight!.KeylessPartition;
 
-    private void SetAside(ExchangeMessage message, string refusal)
+    private void SetAside(ExchangeMessage message, WaitReason refusal)
     {
         if (HasRelays && Relays.TryTakeBack(message))
             all.RelayRefused(message);
@@ -331,5 +333,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     }
 
     /// <summary>A message of the outbox, with the record that its target gets.</summary>
-    private sealed record Delivery(StoreKey Key, int StoredBytes, ExchangeMessage Message, OutgoingRecord Record, string? Refusal = null);
+    private sealed record Delivery(
+        StoreKey Key,
+        int StoredBytes,
+        ExchangeMessage Message,
+        OutgoingRecord Record,
+        WaitReason? Refusal = null
+    );
 }

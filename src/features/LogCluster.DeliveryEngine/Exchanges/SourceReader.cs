@@ -5,8 +5,8 @@ using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
-using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
@@ -32,7 +32,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     public long LeftCount => _range.To - State.SourcePosition;
 
     /// <summary>Why the source cannot be read; null while all goes well.</summary>
-    public string? WaitReason { get; private set; }
+    public WaitReason? WaitReason { get; private set; }
 
     public int MemoryBytes => _fetched?.Bytes?.Length ?? 0;
 
@@ -56,7 +56,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     {
         var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));
         if (services.Producer.Owners.FindDenial(owner, new TopicRight(AclOperation.Read, _source.Topic)) is { } denial)
-            WaitReason = $"{WaitReasons.SourceDenied} {denial}";
+            WaitReason = WaitReasons.SourceDenied(denial);
         else
             steps.Watch(FetchAsync(owner, State.SourceId, State.SourcePosition));
     }
@@ -94,7 +94,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         State.SourcePosition += deleted;
         if (deleted > 0)
             State.SourceEpoch = LeaderEpoch.None.Value;
-        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : $"source {_source} answers {fetched.Error}";
+        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : WaitReason.Other($"source {_source} answers {fetched.Error}");
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
         {

@@ -8,6 +8,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Rules;
 
@@ -47,7 +48,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     public bool IsEmpty => queue.NextDeadLetters(1) is [];
 
-    public string? WaitReason => queue.WaitReason;
+    public WaitReason? WaitReason => queue.WaitReason;
 
     /// <summary>A shipment that outlasts its setting must get neither the rights of the node nor those of the next topic's owner.</summary>
     private Caller? OwnerOfFormerTopic =>
@@ -102,13 +103,13 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         }
         if (FindDenial() is { } denial)
         {
-            Wait($"{WaitReasons.DeadLettersDenied}: {denial}");
+            Wait(WaitReasons.DeadLettersDenied(denial));
             return null;
         }
         var target = FindTarget(name);
         if ((FaultOfName(name) ?? FaultOf(target)) is { } fault)
         {
-            Wait($"{WaitReasons.DeadLetterTopic}{name} {fault}");
+            Wait(fault.ForDeadLetterTopic(name));
             return null;
         }
         if (FindReturning(letters) is [_, ..] returning)
@@ -152,7 +153,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public void OnError(OutgoingBatch batch, ErrorCode error)
     {
         if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
-            Wait($"{WaitReasons.DeadLetterTopic}{Topic} refuses records with {error}");
+            Wait(WaitReason.Other($"refuses records with {error}").ForDeadLetterTopic(Topic));
     }
 
     /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
@@ -173,11 +174,11 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         queue.Archive(letters, haveDeadLetters);
     }
 
-    private void Wait(string reason)
+    private void Wait(WaitReason reason)
     {
-        if (queue.WaitReason != Excerpt.Of(reason))
-            queue.Group.OnStuck(queue.Source.TopicPartition, reason);
-        queue.WaitReason = Excerpt.Of(reason);
+        if (queue.WaitReason != reason)
+            queue.Group.OnStuck(queue.Source.TopicPartition, reason.Text);
+        queue.WaitReason = reason;
     }
 
     private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
@@ -212,7 +213,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>
     /// Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.
     /// </summary>
-    private string? FaultOfName(string name)
+    private WaitReason? FaultOfName(string name)
     {
         var isFree =
             _settings.Owner is not null
@@ -220,15 +221,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
         var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
         if (!name.StartsWith(prefix, StringComparison.Ordinal) || InternalTopic.Find(name, services.Image) is not null)
-            return $"{WaitReasons.WrongPrefix} {prefix} ({PrefixKey})";
+            return WaitReasons.WrongPrefix($"{prefix} ({PrefixKey})");
         return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
 
     /// <summary>As in Kafka, a topic has to agree to dead letters.</summary>
-    private string? FaultOf(DeliveryTarget? target)
+    private WaitReason? FaultOf(DeliveryTarget? target)
     {
         if (target is null)
-            return $"{WaitReasons.Missing}; create it with {EnableKey}=true";
+            return new(WaitCode.TopicMissing, $"{WaitReasons.Missing}; create it with {EnableKey}=true");
         return TakesDeadLetters(target.Topic.Name) ? null : WaitReasons.NotEnabled;
     }
 
@@ -277,7 +278,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         }
     }
 
-    private (OutgoingRecord Record, string? Refusal) Compose(
+    private (OutgoingRecord Record, WaitReason? Refusal) Compose(
         QueueNotes.DeadLetter letter,
         List<RecordHeader> trail,
         OutgoingRecord? copy,

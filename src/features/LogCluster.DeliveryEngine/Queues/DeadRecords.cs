@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -37,7 +38,7 @@ public sealed class DeadRecords
     public long DroppedCount { get; internal set; }
 
     /// <summary>Why dead letters wait, as the end of a sentence; null if they do not.</summary>
-    public string? WaitReason { get; set; }
+    public WaitReason? WaitReason { get; set; }
 
     /// <summary>The dead letters that may be on their way to the dead-letter topic, sent by this leader or a former one.</summary>
     public QueueNotes.StoredShipment? InFlight { get; set; }

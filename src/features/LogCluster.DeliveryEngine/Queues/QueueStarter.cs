@@ -3,6 +3,7 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -79,15 +80,13 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
             },
             async (leader, led) =>
             {
-                var asked = led.ConvertAll(id => new ReadShareGroupStateSummaryRequest.PartitionData { Partition = id.Partition });
-                var request = new ReadShareGroupStateSummaryRequest
+                var request = new QueuePartitions
                 {
                     GroupId = groupId,
-                    LoadsQueues = loads,
-                    VerifiesQueues = !loads,
-                    Topics = [new() { TopicId = topicId, Partitions = asked }],
+                    TopicId = topicId,
+                    Partitions = led.ConvertAll(id => id.Partition),
                 };
-                using var response = await services.Router.SendAsync(leader, request, version: 1);
+                await services.Router.RpcTo(leader).CallAsync(loads ? RpcCalls.LoadQueues : RpcCalls.VerifyQueues, request);
                 return led;
             }
         );

@@ -4,7 +4,9 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -113,7 +115,7 @@ public sealed class SharePartition : IOffsetWaiter
     public LeaderEpoch Epoch => _state.Epoch;
 
     /// <inheritdoc cref="DeadRecords.WaitReason"/>
-    public string? WaitReason
+    public WaitReason? WaitReason
     {
         get => _window?.Dead.WaitReason;
         set => _window?.Dead.WaitReason = value;
@@ -432,9 +434,13 @@ public sealed class SharePartition : IOffsetWaiter
     {
         var settings = window.Settings;
         _wasConsumed |= window.Consumers.Exist;
+        var reason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason : null;
+        var coded = _services.Image.IsFinalizedAt(ReleaseLevel.V011) ? reason : null;
         return new()
         {
-            WaitReason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason ?? "" : "",
+            WaitReason = reason is null ? "" : Excerpt.Of(reason.Text),
+            WaitCode = coded?.Code ?? WaitCode.Other,
+            WaitTopic = coded?.Topic ?? "",
             IsConsumed = window.Consumers.Exist || settings.ForwardsAll,
             WaitsForExpiry = !_wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
         };

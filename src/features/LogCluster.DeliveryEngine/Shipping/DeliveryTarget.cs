@@ -5,6 +5,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Records.Compression;
 using LogCluster.Replication.InSync;
@@ -36,7 +37,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
     /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
     /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
-    public (OutgoingRecord Record, string? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingFailpoints rules)
+    public (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingFailpoints rules)
     {
         if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
             record = record with
@@ -76,7 +77,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
         return null;
     }
 
-    private string? RefusalOf(OutgoingRecord record)
+    private WaitReason? RefusalOf(OutgoingRecord record)
     {
         if (record.Key is null && Settings.Validation.RequiresKeys)
             return WaitReasons.Keyless;
@@ -90,6 +91,6 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
             },
             record.SizeBytesMax
         );
-        return fault is null ? null : $"{WaitReasons.RefusesRecord}: {fault}";
+        return fault is null ? null : WaitReasons.RefusesRecord(fault);
     }
 }

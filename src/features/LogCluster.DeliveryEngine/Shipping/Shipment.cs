@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Node.Authorization;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Shipping;
 
@@ -38,7 +39,7 @@ public interface IShipmentSource
     bool IsEmpty { get; }
 
     /// <summary>Why the first record waits, for the operator; null while all goes well.</summary>
-    string? WaitReason { get; }
+    WaitReason? WaitReason { get; }
 
     /// <summary>The shipment that a former leader has stored, with the same record count in each batch; null without one.</summary>
     Shipment? Resume();

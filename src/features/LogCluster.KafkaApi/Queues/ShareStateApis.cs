@@ -1,7 +1,6 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Protocol;
 
@@ -10,13 +9,12 @@ namespace LogCluster.KafkaApi.Queues;
 /// <summary>The APIs with which brokers reach a share coordinator (KIP-932).</summary>
 public static class ShareStateApis
 {
-    /// <param name="amqp">Takes the frames of the AMQP part of another node; false if it cannot.</param>
-    public static IReadOnlyList<IApiHandler> Of(IShareStates states, Queueing queues, Func<ReadOnlyMemory<byte>, bool> amqp) =>
+    public static IReadOnlyList<IApiHandler> Of(IShareStates states) =>
         [
             new InitializeShareGroupStateHandler(states),
             new ReadShareGroupStateHandler(states),
             new WriteShareGroupStateHandler(states),
-            new ReadShareGroupStateSummaryHandler(states, queues, amqp),
+            new ReadShareGroupStateSummaryHandler(states),
             new DeleteShareGroupStateHandler(states),
         ];
 }
@@ -157,25 +155,10 @@ public sealed class WriteShareGroupStateHandler(IShareStates states)
     }
 }
 
-/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator. See also <see cref="QueueStarter"/>.</summary>
-public sealed class ReadShareGroupStateSummaryHandler(IShareStates states, Queueing queues, Func<ReadOnlyMemory<byte>, bool> amqp)
+/// <summary>ReadShareGroupStateSummary 0-1: start offsets, for the group coordinator.</summary>
+public sealed class ReadShareGroupStateSummaryHandler(IShareStates states)
     : ShareStateHandler<ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse>(states)
 {
-    protected override async ValueTask<ReadShareGroupStateSummaryResponse?> HandleAsync(
-        ReadShareGroupStateSummaryRequest request,
-        RequestContext context
-    )
-    {
-        if (!request.AmqpFrame.IsEmpty)
-            return new() { TookAmqpFrame = amqp(request.AmqpFrame) };
-        if (!request.LoadsQueues && !request.VerifiesQueues)
-            return await base.HandleAsync(request, context);
-        Action<ShareKey> act = request.LoadsQueues ? queues.Load : queues.Verify;
-        foreach (var topic in request.Topics)
-            topic.Partitions.ForEach(data => act(new(request.GroupId, new(topic.TopicId, data.Partition))));
-        return new();
-    }
-
     protected override async Task<ReadShareGroupStateSummaryResponse> RespondAsync(
         ReadShareGroupStateSummaryRequest request,
         IShareStates target

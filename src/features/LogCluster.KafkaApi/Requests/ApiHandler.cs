@@ -8,6 +8,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.KafkaApi.Requests;
 
@@ -134,6 +135,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
             RepeatedEntries.RemoveFrom(request, context.HasManyEntries);
             if (context.Relay.Router is { } router)
                 return await router.RespondAsync(this, request, context);
+            if (context.FindRpc(request) is { } rpc)
+                return context.Write(await context.ServeAsync(rpc), context.Version);
             var admission = Admit(request, context);
             var response = Complete(request, admission.Refusal ?? await HandleAsync(request, context), admission, context);
             return response is null ? null : context.Write(response, context.Version);
@@ -147,6 +150,8 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// <summary>Authorizes and handles the part of a request that an <see cref="IRequestRouter"/> leaves to this node.</summary>
     internal async ValueTask<TResponse?> ServeAsync(TRequest part, RequestContext context)
     {
+        if (context.FindRpc(part) is { } rpc)
+            return (TResponse)await context.ServeAsync(rpc);
         var admission = Admit(part, context);
         return Complete(part, admission.Refusal ?? await HandleAsync(part, context), admission, context);
     }
@@ -218,6 +223,9 @@ public sealed class RequestContext(
 
     public ApiKey Api { get; } = api;
 
+    /// <summary>The name of the API, or of the internal call that the request carries, for metrics and the audit log.</summary>
+    public string Name { get; private set; } = ApiNames[(int)api];
+
     public short Version { get; } = header.RequestApiVersion;
 
     public string? ClientId { get; } = header.ClientId;
@@ -230,7 +238,7 @@ public sealed class RequestContext(
     public Caller Caller { get; } = caller;
 
     /// <summary>The sender, as the node's services want to know it.</summary>
-    public Client Client => new(Caller, ClientId, ApiNames[(int)Api], Connection) { IsPaid = Relay.IsSplit };
+    public Client Client => new(Caller, ClientId, Name, Connection) { IsPaid = Relay.IsSplit };
 
     internal RequestRelay Relay { get; init; }
 
@@ -239,7 +247,7 @@ public sealed class RequestContext(
 
     /// <summary>The sender of a change. The audit log also names the broker that has forwarded it.</summary>
     public Sender Sender =>
-        new(Caller, ClientId, ReferenceEquals(Caller, Connection.Caller) ? $"{Api}" : $"{Api}, forwarded by {Connection.Caller}");
+        new(Caller, ClientId, ReferenceEquals(Caller, Connection.Caller) ? Name : $"{Name}, forwarded by {Connection.Caller}");
 
     public Access Access => Table.Authorizer.AccessOf(Client);
 
@@ -279,6 +287,20 @@ public sealed class RequestContext(
     {
         frame.Dispose();
         TryBudgetWait();
+    }
+
+    /// <summary>
+    /// Returns the internal call that a request carries. Null also for a call that this listener does not serve: as in Kafka, the API
+    /// handler then ignores the tagged fields.
+    /// </summary>
+    internal IncomingRpc? FindRpc(IRequest request) =>
+        IncomingRpc.Find(request) is { } rpc && Table.Rpc?.Find(rpc.Id) is not null ? rpc : null;
+
+    /// <summary>Serves an internal call, and returns the Kafka response that carries its result.</summary>
+    internal async ValueTask<IMessage> ServeAsync(IncomingRpc rpc)
+    {
+        Name = Table.Rpc!.Find(rpc.Id)!.Name;
+        return rpc.WriteResponse(await Table.Rpc.ServeAsync(rpc, Sender, RequestBytes));
     }
 
     internal void End()

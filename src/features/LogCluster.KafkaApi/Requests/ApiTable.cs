@@ -7,6 +7,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Clients;
 using LogCluster.Node.Quotas;
+using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
@@ -31,6 +32,9 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     /// <summary>Learns which clients have come back; null for a listener that serves no metadata.</summary>
     public StrandedClients? Stranded { get; init; }
+
+    /// <summary>The internal calls of this listener; null if it serves none.</summary>
+    public RpcTable? Rpc { get; init; }
 
     /// <summary>The APIs of this listener, in the order of their keys.</summary>
     public IEnumerable<ApiInfo> Offered => _handlers.Values.OrderBy(handler => handler.Key).Select(handler => ApiVersions.Get(handler.Key));
@@ -97,7 +101,7 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
         Stranded?.OnRequest(context);
         var response = handler.RunAsync(context, ref reader).Preserve();
         if (metrics is not null)
-            response = metrics.MeasureAsync(handler.Key, size, response).Preserve();
+            response = metrics.MeasureAsync(context.Name, size, response).Preserve();
         return new RequestRun(handler.IsPipelined ? new ValueTask(context.Ordered) : EndOf(response), response);
     }
 

@@ -1,10 +1,9 @@
 using System.Diagnostics.Metrics;
 using LogCluster.Core.Wire;
-using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
 
-/// <summary>Requests by API: number, time until the response is ready, bytes in and out.</summary>
+/// <summary>Requests by API or internal call: number, time until the response is ready, bytes in and out.</summary>
 public sealed class RequestMetrics(Meter meter, TimeProvider time)
 {
     private readonly Histogram<double> _duration = meter.CreateHistogram<double>(
@@ -29,10 +28,10 @@ public sealed class RequestMetrics(Meter meter, TimeProvider time)
         "Requests whose response is not ready."
     );
 
-    public async ValueTask<WireWriter?> MeasureAsync(ApiKey api, int requestBytes, ValueTask<WireWriter?> response)
+    public async ValueTask<WireWriter?> MeasureAsync(string api, int requestBytes, ValueTask<WireWriter?> response)
     {
         var started = time.GetTimestamp();
-        var label = new KeyValuePair<string, object?>("api", ApiVersions.Get(api).Name);
+        var label = new KeyValuePair<string, object?>("api", api);
         _received.Add(requestBytes, label);
         _inProgress.Add(1);
         try

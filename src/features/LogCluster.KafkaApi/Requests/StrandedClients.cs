@@ -28,11 +28,11 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
     private volatile bool _expectsAny;
 
     /// <summary>Those that have asked within the last two minutes, by host.</summary>
-    internal List<DescribeClusterResponse.StrandedClient> List() =>
+    public List<StrandedClientList.StrandedClient> List() =>
         [
             .. _absent
                 .Where(one => one.Value.IsReported && !IsOver(one.Value))
-                .Select(one => new DescribeClusterResponse.StrandedClient
+                .Select(one => new StrandedClientList.StrandedClient
                 {
                     Host = one.Key.Host,
                     Listener = one.Value.Listener,

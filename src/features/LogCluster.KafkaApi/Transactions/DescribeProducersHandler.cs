@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
@@ -11,10 +10,9 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.KafkaApi.Transactions;
 
 /// <summary>
-/// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas. Our own tagged
-/// fields ask the leader of an exchange for its report.
+/// DescribeProducers 0 (KIP-664): the producers of a partition with their open transactions, from any of its replicas.
 /// </summary>
-public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTable exchanges, MetadataCache metadata, TimeProvider time)
+public sealed class DescribeProducersHandler(PartitionFinder finder, MetadataCache metadata, TimeProvider time)
     : ApiHandler<DescribeProducersRequest, DescribeProducersResponse>
 {
     protected override Admission Authorize(DescribeProducersRequest request, RequestContext context) =>
@@ -27,7 +25,7 @@ public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTab
                 )
         );
 
-    protected override async ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
+    protected override ValueTask<DescribeProducersResponse?> HandleAsync(DescribeProducersRequest request, RequestContext context)
     {
         var response = new DescribeProducersResponse();
         // Each partition once: a small request could otherwise ask for gigabytes.
@@ -49,27 +47,7 @@ public sealed class DescribeProducersHandler(PartitionFinder finder, ExchangeTab
             );
         }
 
-        if (request.PendingMax >= 0)
-            await AddReportsAsync(request, response);
-        return response;
-    }
-
-    private async Task AddReportsAsync(DescribeProducersRequest request, DescribeProducersResponse response)
-    {
-        const int ListedMax = 100_000;
-        var answers = response.Topics.SelectMany(topic => topic.Partitions, (topic, answer) => (topic.Name, answer)).ToList();
-        foreach (var (topic, answer) in answers.Where(one => one.answer.ErrorCode == ErrorCode.None))
-        {
-            var driver = finder.Find(TopicKey.Named(topic), answer.PartitionIndex) is { } partition ? exchanges.Find(partition) : null;
-            var report = driver is null
-                ? null
-                : await driver.ReportAsync(Math.Min(request.PendingMax, ListedMax / answers.Count), request.PendingId);
-            (answer.ActiveProducers, answer.Exchange, answer.ErrorCode) = (
-                [],
-                VersionPrefix.Encode(report),
-                report is null ? ErrorCode.NotLeaderOrFollower : ErrorCode.None
-            );
-        }
+        return new(response);
     }
 
     private Fault? FaultOf(string topic) =>

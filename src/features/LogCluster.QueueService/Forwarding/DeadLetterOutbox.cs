@@ -3,11 +3,11 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Forwarding;
 
@@ -69,8 +69,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Only a target on a disk can be waiting for the space that the letters take.</summary>
     public bool MayLackSpace => IsStuck && Target is { IsInMemory: false };
 
-    /// <summary>Why its letters wait, in the words of <see cref="WaitReasons"/>; null while they move.</summary>
-    public string? Obstacle => IsStuck && Fault is { } fault ? $"{WaitReasons.Target}{(Topic is "" ? Target?.Name : Topic)} {fault}" : null;
+    /// <summary>Why its letters wait; null while they move.</summary>
+    public WaitReason? Obstacle =>
+        IsStuck && Fault is { } fault ? WaitReason.Other(fault).ForTarget(Topic is "" ? Target?.Name ?? "" : Topic) : null;
 
     /// <summary>When it becomes stuck or an obstacle, on the monotonic clock.</summary>
     public long NextCheckMs =>
@@ -81,11 +82,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Rights and quotas have counted when the letters were routed.</summary>
     public Sender? Owner => null;
 
-    public string? WaitReason { get; private set; }
+    public WaitReason? WaitReason { get; private set; }
 
     private string? Fault =>
         _refusal != ErrorCode.None ? $"refuses records with {_refusal}"
-        : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason ?? "does not respond, or has too few replicas in sync"
+        : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason?.Text ?? "does not respond, or has too few replicas in sync"
         : null;
 
     private long RoomBytes => Math.Min(LetterBatchBytes, router.BatchMemory.Budget.FreeBytes / 16);
@@ -201,8 +202,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         var topic = target?.FindWriteTopic(Node.Image);
         WaitReason =
             target is null ? null
-            : topic is null ? "is not known to this node yet"
-            : router.BatchMemory is { Budget.FreeBytes: <= 0, Bytes: > 0 } ? MemoryIsShort
+            : topic is null ? WaitReason.Other("is not known to this node yet")
+            : router.BatchMemory is { Budget.FreeBytes: <= 0, Bytes: > 0 } ? WaitReason.Other(MemoryIsShort)
             : null;
         if (WaitReason is not null)
             return null;
@@ -285,7 +286,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         where T : class
     {
         var (budget, bytes) = (Node.Budgets.AmqpBatches.ShareOf(router.User), 2 * unread.SizeBytes);
-        WaitReason = MemoryIsShort;
+        WaitReason = WaitReason.Other(MemoryIsShort);
         await budget.AcquireAsync(bytes);
         WaitReason = null;
         T? batch = null;

@@ -6,6 +6,7 @@ using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
@@ -68,7 +69,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private long _keptBytes;
     private long _finishedCount;
     private long _routeAtMs = long.MinValue;
-    private string? _waitReason;
+    private WaitReason? _waitReason;
 
     public TurnSteps Steps { get; } = new(services.Node.Time, wake);
 
@@ -376,13 +377,13 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     {
         var reason =
             _denied.Count > 0
-                ? $"{WaitReasons.DeadLettersDenied}: {_denial.Reason}"
+                ? WaitReasons.DeadLettersDenied(_denial.Reason)
                 : _outboxes.Values.Select(outbox => outbox.Obstacle).FirstOrDefault(obstacle => obstacle is not null);
         if (reason == _waitReason)
             return;
         if (reason is not null)
-            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(queue.Record.Resource, reason);
-        (_waitReason, _window.Dead.WaitReason, _window.Dead.HasChanges) = (reason, reason is null ? null : Excerpt.Of(reason), true);
+            Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(queue.Record.Resource, reason.Text);
+        (_waitReason, _window.Dead.WaitReason, _window.Dead.HasChanges) = (reason, reason, true);
     }
 
     /// <summary>Letters that come later do not prolong a wait. Returns when the next one gives up.</summary>

@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Links;
@@ -158,7 +159,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     {
         using var bytes = new WireWriter();
         VersionPrefix.Write(bytes, frame, version: 0);
-        var request = new ReadShareGroupStateSummaryRequest { AmqpFrame = bytes.WrittenMemory };
+        var request = new AmqpFrameRequest { Frame = bytes.WrittenMemory };
         var deadlineMs = node.MonotonicMs + RetryMsMax;
         while (node.MonotonicMs < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
         {
@@ -166,8 +167,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
             {
                 if (!await RunsLogClusterAsync())
                     return false;
-                using var response = await router.SendAsync(peer, request, version: 1);
-                return response.Body.TookAmqpFrame;
+                return await router.RpcTo(peer).CallAsync(RpcCalls.SendAmqpFrame, request) is { Response.IsAccepted: true };
             }
             catch (IOException)
             {

@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Protocol.Rpc;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Metadata.Controllers;
@@ -189,4 +190,7 @@ public sealed class ClusterController : IStateMachine
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>
         ProducerIdAllocation.Decide(_state, request);
+
+    /// <summary>Appends the metadata records of a backup that the cluster lacks. Errors: STALE_BROKER_EPOCH.</summary>
+    public Decision<RpcResult<EmptyMessage>> RestoreMetadata(RestoreMetadataRequest request) => RestoredRecords.Decide(_state, request);
 }

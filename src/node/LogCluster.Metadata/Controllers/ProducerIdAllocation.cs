@@ -11,8 +11,6 @@ internal static class ProducerIdAllocation
     {
         if (state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale)
             return new(new AllocateProducerIdsResponse { ErrorCode = stale }, []);
-        if (request.RestoredRecords.Count > 0)
-            return new(new(), RestoredRecords.MissingIn(state.Image, request.RestoredRecords));
         var first = Math.Max(state.Image.NextProducerId, request.FirstIdMin);
         if (first > long.MaxValue - ProducerIdBlock.Size)
             return new(new AllocateProducerIdsResponse { ErrorCode = ErrorCode.UnknownServerError }, []);

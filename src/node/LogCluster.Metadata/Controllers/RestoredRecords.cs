@@ -1,5 +1,8 @@
+using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -9,7 +12,12 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal static class RestoredRecords
 {
-    public static List<IMetadataRecord> MissingIn(MetadataImage image, IEnumerable<ReadOnlyMemory<byte>> records)
+    public static MetadataDecision<RpcResult<EmptyMessage>> Decide(ControllerState state, RestoreMetadataRequest request) =>
+        state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale
+            ? new(new Fault(stale, null), [])
+            : new(new EmptyMessage(), MissingIn(state.Image, request.Records));
+
+    private static List<IMetadataRecord> MissingIn(MetadataImage image, IEnumerable<ReadOnlyMemory<byte>> records)
     {
         var acls = image.Acls.ById.Values.ToHashSet();
         return [.. records.Select(MetadataRecordCodec.Read).Where(IsMissing)];

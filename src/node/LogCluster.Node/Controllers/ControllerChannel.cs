@@ -1,8 +1,11 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Quorum;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Node.Controllers;
@@ -45,6 +48,9 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
         return FromActive(controller, response.Body, errorOf(response.Body));
     }
 
+    /// <summary>Returns a client for internal calls to a controller.</summary>
+    public RpcClient RpcTo(NodeId controller, MetadataImage image) => new ControllerRpc(this, controller, image);
+
     /// <summary>Forwards a client's request in its name.</summary>
     public async Task<TResponse> ForwardAsync<TRequest, TResponse>(
         NodeId controller,
@@ -71,7 +77,12 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
         return FromActive(controller, answer, errorOf(answer));
     }
 
-    private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(NodeId controller, IRequest<TRequest, TResponse> request)
+    private async Task<BrokerResponse<TResponse>> CallAsync<TRequest, TResponse>(
+        NodeId controller,
+        IRequest<TRequest, TResponse> request,
+        short? version = null,
+        TimeSpan? timeout = null
+    )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
@@ -79,7 +90,12 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
             throw new LeaderUnavailableException($"The address of controller {controller} is unknown.");
         try
         {
-            return await _client.SendAsync(address, request, ApiVersions.Get(TRequest.Key).HighestStableVersion, attemptTimeout);
+            return await _client.SendAsync(
+                address,
+                request,
+                version ?? ApiVersions.Get(TRequest.Key).HighestStableVersion,
+                timeout ?? attemptTimeout
+            );
         }
         catch (IOException e)
         {
@@ -102,4 +118,20 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
     }
 
     public void Dispose() => _client.Dispose();
+
+    private sealed class ControllerRpc(ControllerChannel channel, NodeId controller, MetadataImage image)
+        : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
+    {
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+            IRequest<TRequest, TResponse> carrier,
+            short version,
+            TimeSpan timeout,
+            Func<TResponse, RpcResult<IMessage>> read
+        )
+        {
+            using var response = await channel.CallAsync(controller, carrier, version, timeout);
+            var result = read(response.Body);
+            return channel.FromActive(controller, result, result.Code);
+        }
+    }
 }

@@ -1,7 +1,9 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.Quorum;
 using LogCluster.StateMachines;
 
@@ -258,6 +260,13 @@ public sealed class ControllerClient(
 
     public Task<AllocateProducerIdsResponse> AllocateProducerIdsAsync(AllocateProducerIdsRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.AllocateProducerIds(request));
+
+    /// <inheritdoc cref="ClusterController.RestoreMetadata"/>
+    public Task<RpcResult<EmptyMessage>> RestoreMetadataAsync(RestoreMetadataRequest request, MetadataImage image) =>
+        RunOnActiveControllerAsync(
+            local => local.RunAsync((machine, _) => machine.RestoreMetadata(request)),
+            controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.RestoreMetadata, request)
+        );
 
     public Task<ControllerRegistrationResponse> RegisterControllerAsync(ControllerRegistrationRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.RegisterController(request));

@@ -12,13 +12,13 @@ public sealed class ControllerPrograms(MetadataQuorum quorum, NodeRuntime runtim
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Omits the controllers that do not respond in time, and the nodes that are not voters.</summary>
-    public async Task<List<DescribeClusterResponse.ControllerProgram>> AskAsync(IReadOnlyCollection<int> nodes)
+    public async Task<List<ControllerSoftwareList.Controller>> AskAsync(IReadOnlyCollection<int> nodes)
     {
         var voters = quorum.Raft.Voters.Keys.Select(voter => voter.Id).Where(id => nodes.Contains(id.Value));
-        return [.. (await voters.Select(AskAsync).InOrderAsync()).OfType<DescribeClusterResponse.ControllerProgram>()];
+        return [.. (await voters.Select(AskAsync).InOrderAsync()).OfType<ControllerSoftwareList.Controller>()];
     }
 
-    private async Task<DescribeClusterResponse.ControllerProgram?> AskAsync(NodeId voter)
+    private async Task<ControllerSoftwareList.Controller?> AskAsync(NodeId voter)
     {
         if (quorum.AddressOf(voter) is not { } address)
             return null;

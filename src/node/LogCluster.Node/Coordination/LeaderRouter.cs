@@ -1,9 +1,12 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 
 namespace LogCluster.Node.Coordination;
 
@@ -92,15 +95,19 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     public Task<BrokerResponse<TResponse>> SendAsync<TRequest, TResponse>(
         NodeId leader,
         IRequest<TRequest, TResponse> request,
-        short version
+        short version,
+        TimeSpan? requestTimeout = null
     )
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
         Invariant.Check(leader != self);
         var address = replication.AddressOf(leader) ?? throw new IOException($"The address of broker {leader} is unknown.");
-        return _clients.For(leader).SendAsync(address, request, version, timeout);
+        return _clients.For(leader).SendAsync(address, request, version, requestTimeout ?? timeout);
     }
+
+    /// <summary>Returns a client for internal calls to another broker. It reflects the current metadata, so do not keep it.</summary>
+    public RpcClient RpcTo(NodeId broker) => new BrokerRpc(this, broker, replication.Image);
 
     /// <summary>Repeats an attempt until it returns true, or the router stops. The pause doubles each time.</summary>
     public async Task RetryAsync(TimeSpan firstPause, TimeSpan pauseMax, Func<Task<bool>> attempt)
@@ -133,5 +140,20 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     {
         _stop.Cancel();
         _clients.Dispose();
+    }
+
+    private sealed class BrokerRpc(LeaderRouter router, NodeId broker, MetadataImage image)
+        : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
+    {
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+            IRequest<TRequest, TResponse> carrier,
+            short version,
+            TimeSpan timeout,
+            Func<TResponse, RpcResult<IMessage>> read
+        )
+        {
+            using var response = await router.SendAsync(broker, carrier, version, timeout);
+            return read(response.Body);
+        }
     }
 }

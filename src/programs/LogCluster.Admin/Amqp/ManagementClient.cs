@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Amqp;
 
@@ -199,10 +200,10 @@ public sealed class ManagementClient(Cluster cluster)
 
     private static string PathOf(string?[] path) => string.Join('/', path.OfType<string>().Select(Uri.EscapeDataString));
 
-    private static (int Status, JsonNode? Json) ResultOf(DescribeClusterResponse response)
+    private static (int Status, JsonNode? Json) ResultOf(RpcResult<HttpReply> result)
     {
-        response.ErrorCode.ThrowIfError("AMQP");
-        return (response.AmqpStatus, response.AmqpJson.IsEmpty ? null : JsonNode.Parse(response.AmqpJson.Span));
+        var (status, json) = result.ToManagementReply();
+        return (status, json.IsEmpty ? null : JsonNode.Parse(json.Span));
     }
 
     /// <summary>RabbitMQ has status 401 for a missing right.</summary>
@@ -250,27 +251,20 @@ public sealed class ManagementClient(Cluster cluster)
             var (status, json) => throw RefusalOf(status, json),
         };
 
-    private async Task<(int Status, JsonNode? Json)> ReadAsync(params string?[] path)
-    {
-        if (!(await cluster.AnyAsync()).Supports(ApiKey.DescribeCluster))
-            return default;
-        var request = new DescribeClusterRequest { AmqpPath = PathOf(path) };
-        using var response = await cluster.CallAnyAsync(any => any.SendAsync(request));
-        return ResultOf(response.Body);
-    }
+    private async Task<(int Status, JsonNode? Json)> ReadAsync(params string?[] path) =>
+        ResultOf(await cluster.CallAnyAsync(RpcCalls.ReadAmqp, new() { Method = "GET", Target = PathOf(path) }));
 
     /// <summary>It tries no second broker, because the first one may have made the change.</summary>
     private async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
     {
         var broker = await cluster.AnyAsync();
-        using var response = await broker.SendAsync(
-            new DescribeClusterRequest
-            {
-                AmqpChange = $"{method} {PathOf(path)}",
-                AmqpBody = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
-            }
-        );
-        return ResultOf(response.Body) switch
+        var request = new HttpCall
+        {
+            Method = method,
+            Target = PathOf(path),
+            Body = Encoding.UTF8.GetBytes(body?.ToJsonString() ?? ""),
+        };
+        return ResultOf(await cluster.CallAnyAsync(RpcCalls.ChangeAmqp, request)) switch
         {
             (0, _) => throw new AdminException(
                 $"{broker.Address} is too old to change anything of AMQP for this tool. Use the management API."

@@ -1,5 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Backups;
 
@@ -18,7 +19,7 @@ public sealed class BackupClient(Cluster cluster)
         {
             try
             {
-                return (await AskAsync(new())).Status;
+                return (await SendAsync(RpcCalls.DescribeBackup, new())).Response?.Status;
             }
             catch (Exception e) when (e is AdminException or IOException)
             {
@@ -31,18 +32,18 @@ public sealed class BackupClient(Cluster cluster)
     /// <summary>Makes a call, and repeats it through a change of the director. Each call may be repeated without harm.</summary>
     public async Task<BackupResponse> CallAsync(BackupAction action, BackupRequest? request = null)
     {
-        (request ??= new()).Action = (sbyte)action;
+        var call = RpcCalls.Of(action)!;
         for (var delay = new RetryDelay(cluster.Time, cluster.Timeout); ; await delay.WaitAsync())
         {
             try
             {
-                var response = await AskAsync(request);
-                if (response.ErrorCode == ErrorCode.None)
-                    return response;
-                if (!response.ErrorCode.IsRetriable() || delay.IsOver)
-                    throw new AdminException($"{RefusalOf(action)}: {response.ErrorMessage}.") { Error = response.ErrorCode };
+                var result = await SendAsync(call, request ?? new());
+                if (result.IsSuccess)
+                    return result.Response;
+                if (!result.Code.IsRetriable() || delay.IsOver)
+                    throw new AdminException($"{RefusalOf(action)}: {result.Error.Message}.") { Error = result.Code };
             }
-            catch (IOException) when (!delay.IsOver)
+            catch (IOException) when (call.Retry == RpcRetry.Idempotent && !delay.IsOver)
             {
                 // Another broker takes over when this one is fenced.
             }
@@ -114,26 +115,17 @@ public sealed class BackupClient(Cluster cluster)
             _ => "Cannot restore",
         };
 
-    private async Task<BackupResponse> AskAsync(BackupRequest request)
+    private async Task<RpcResult<BackupResponse>> SendAsync(RpcCall<BackupRequest, BackupResponse> call, BackupRequest request)
     {
-        var response = await cluster.CallAnyAsync(any => AskAsync(any, request));
+        var result = await cluster.CallAnyAsync(SendToAsync);
         return
-            response.ErrorCode == ErrorCode.NotController
-            && (await cluster.DescribeAsync([])).Brokers.Values.FirstOrDefault() is { } director
-            ? await AskAsync(await cluster.ConnectAsync(director.Id), request)
-            : response;
-    }
+            result.Code == ErrorCode.NotController && (await cluster.DescribeAsync([])).Brokers.Values.FirstOrDefault() is { } coordinator
+            ? await SendToAsync(await cluster.ConnectAsync(coordinator.Id))
+            : result;
 
-    private async Task<BackupResponse> AskAsync(BrokerConnection broker, BackupRequest request)
-    {
-        var timeout = (BackupAction)request.Action is BackupAction.Describe or BackupAction.DescribeRestore
-            ? (TimeSpan?)null
-            : 2 * cluster.Timeout;
-        using var response = await broker.SendAsync(
-            new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) },
-            timeout: timeout
-        );
-        return VersionPrefix.Decode<BackupResponse>(response.Body.Backup)
-            ?? throw new AdminException($"{broker.Address} has no backups: it is no broker of LogCluster, or an older one.");
+        async Task<RpcResult<BackupResponse>> SendToAsync(BrokerConnection broker) =>
+            await broker.Rpc.CallAsync(call, request) is { Code: not ErrorCode.UnsupportedVersion } served
+                ? served
+                : throw new AdminException($"{broker.Address} has no backups: it is no broker of LogCluster, or an older one.");
     }
 }

@@ -1,5 +1,6 @@
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Connections;
 
@@ -30,7 +31,12 @@ public sealed class BrokerConnection : IDisposable
         Versions = versions;
         _timeout = timeout;
         _supported = new(versions.ApiKeys.ToDictionary(api => api.ApiKey));
+        var level = versions.FinalizedFeatures.Find(feature => feature.Name == SupportedFeatures.Own.Name)?.MaxVersionLevel;
+        Rpc = new ToolRpc(this, isFinalized: level >= (short)ReleaseLevel.V011);
     }
+
+    /// <summary>Sends internal calls to this broker.</summary>
+    public RpcClient Rpc { get; }
 
     public PeerAddress Address { get; }
 
@@ -54,7 +60,7 @@ public sealed class BrokerConnection : IDisposable
         try
         {
             var request = Introduction(access.ClientId);
-            (request.WantsNodes, request.WantedNode) = (true, (broker ?? NodeId.None).Value);
+            (request.WantsProgram, request.WantsNodes, request.WantedNode) = (true, true, (broker ?? NodeId.None).Value);
             using var response = await client.SendAsync(request, ApiVersionsVersion, timeout);
             if (response.Body.ErrorCode != ErrorCode.None)
                 throw new IOException($"{address} did not report its API versions: {response.Body.ErrorCode.Name()}.");
@@ -156,4 +162,26 @@ public sealed class BrokerConnection : IDisposable
 
     private static ApiVersionsRequest Introduction(string name) =>
         new() { ClientSoftwareName = name, ClientSoftwareVersion = typeof(BrokerConnection).Assembly.GetName().Version!.ToString(3) };
+
+    private sealed class ToolRpc(BrokerConnection connection, bool isFinalized) : RpcClient(isFinalized)
+    {
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+            IRequest<TRequest, TResponse> carrier,
+            short version,
+            TimeSpan timeout,
+            Func<TResponse, RpcResult<IMessage>> read
+        )
+        {
+            if (!connection.Supports(TRequest.Key))
+                return Unsupported;
+            var factor = timeout.TotalSeconds / RpcCalls.ToolSeconds;
+            // A connection that was opened as a probe has a shorter timeout, which a slow call must not inherit.
+            using var response = await connection.SendAsync(
+                carrier,
+                version,
+                factor * (factor > 1 ? connection._access.Timeout : connection._timeout)
+            );
+            return read(response.Body);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Connections;
 
@@ -182,6 +183,14 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             }
         }
     }
+
+    /// <summary>Sends an internal call to any broker. After a broken connection it tries another one, if the call is idempotent.</summary>
+    public async Task<RpcResult<TResponse>> CallAnyAsync<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, TRequest request)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse> =>
+        call.Retry == RpcRetry.Idempotent
+            ? await CallAnyAsync(any => any.Rpc.CallAsync(call, request))
+            : await (await AnyAsync()).Rpc.CallAsync(call, request);
 
     public async Task<BrokerConnection> ConnectAsync(NodeId node)
     {

@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Exchanges;
 
@@ -87,22 +89,30 @@ public sealed class ExchangeClient(AdminClient admin)
         var (name, reports) = (exchange.Topic.Name, new ConcurrentDictionary<int, ExchangeReport>());
         await admin.Cluster.Leaders.ForEachAsync(exchange.Topic.Ids, async (leader, partitions) =>
         {
-            var request = new DescribeProducersRequest
+            var request = new DescribeExchangeRequest
             {
+                Topic = name,
+                Partitions = [.. partitions.Select(one => one.Partition)],
                 PendingMax = pendingMax,
                 PendingId = id,
-                Topics = [new() { Name = name, PartitionIndexes = [.. partitions.Select(one => one.Partition)] }],
             };
-            using var response = await leader.SendAsync(request);
-            var byRetry = response.Body.Topics[0].Partitions.ToLookup(answer => answer.ErrorCode.IsRetriable());
-            foreach (var answer in byRetry[false])
+            var result = await leader.Rpc.CallAsync(RpcCalls.DescribeExchange, request);
+            if (result.Code == ErrorCode.UnsupportedVersion)
             {
-                answer.ErrorCode.ThrowIfError($"Exchange {name}");
-                reports[answer.PartitionIndex] = VersionPrefix.Decode<ExchangeReport>(answer.Exchange)
-                    ?? new() { WaitReasons = ["a node of Kafka leads a partition, and delivers nothing"] };
+                foreach (var index in request.Partitions)
+                    WaitReason.Other("a node of Kafka leads a partition, and delivers nothing").AddTo(reports[index] = new());
+                return [];
             }
 
-            return [.. byRetry[true].Select(answer => (new TopicPartition(name, answer.PartitionIndex), answer.ErrorCode))];
+            result.Code.ThrowIfError($"Exchange {name}");
+            var byRetry = result.Response!.Partitions.ToLookup(partition => partition.ErrorCode.IsRetriable());
+            foreach (var partition in byRetry[false])
+            {
+                partition.ErrorCode.ThrowIfError($"Exchange {name}");
+                reports[partition.Index] = VersionPrefix.DecodeRecord<ExchangeReport>(partition.Report, out _);
+            }
+
+            return [.. byRetry[true].Select(partition => (new TopicPartition(name, partition.Index), partition.ErrorCode))];
         });
         return new(reports);
     }
@@ -125,6 +135,7 @@ public sealed class ExchangeClient(AdminClient admin)
         )
         {
             OwnerlessCrons = reports.Sum(report => report.OwnerlessCrons),
+            WaitReasons = [.. reports.SelectMany(WaitReason.AllOf).Distinct()],
         };
     }
 
@@ -187,6 +198,10 @@ public sealed record ExchangeStatus(
     List<PendingMessage> Pending
 )
 {
+    /// <summary>The <see cref="Obstacles"/> with their codes.</summary>
+    [JsonIgnore]
+    public List<WaitReason> WaitReasons { get; internal init; } = [];
+
     /// <summary>Cron messages that repeat although the authorizer does not know their authors.</summary>
     internal long OwnerlessCrons { get; init; }
 }

@@ -1,5 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Groups;
 
@@ -123,8 +124,8 @@ internal sealed class QueueClient(Cluster cluster)
 /// <param name="Dead">Rejected, expired or out of attempts, since the start offset was last set.</param>
 public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
 {
-    /// <summary>Why its dead letters wait, as the end of a sentence; empty if they do not.</summary>
-    public string WaitReason { get; private init; } = "";
+    /// <summary>Why its dead letters wait; null if they do not.</summary>
+    internal WaitReason? WaitReason { get; private init; }
 
     /// <summary>It has consumers of AMQP, which are no members of the group.</summary>
     internal bool IsConsumed { get; private init; }
@@ -137,7 +138,7 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
     internal static QueueState Of(long lag, QueueNotes? notes) =>
         new(lag < 0 ? null : lag, notes?.Acquired, notes?.Waiting, notes?.Dead)
         {
-            WaitReason = notes?.WaitReason ?? "",
+            WaitReason = WaitReason.Of(notes),
             IsConsumed = notes?.IsConsumed == true,
             Outline = notes is null ? null : VersionPrefix.Decode<QueueOutline>(notes.Outline),
         };

@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
 
@@ -20,8 +21,8 @@ internal static class ExchangeChecks
         {
             var status = await client.DescribeAsync(exchange);
             var reasons = status is { Obstacles: [], LateMs: > LateMs }
-                ? [$"it is {status.LateMs / 1000} s behind, because of a backlog, a quota or an open transaction"]
-                : status.Obstacles;
+                ? [WaitReason.Other($"it is {status.LateMs / 1000} s behind, because of a backlog, a quota or an open transaction")]
+                : status.WaitReasons;
             problems.AddRange(reasons.Select(reason => new Finding.MessagesWait(ResourceName.Topic(exchange.Topic.Name), reason)));
             if (status.OwnerlessCrons > 0)
                 problems.Add(new Finding.CronsOwnerless(exchange.Topic.Name, status.OwnerlessCrons));

@@ -2,6 +2,7 @@ using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Nodes;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
 
@@ -155,7 +156,7 @@ public abstract record Finding
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
     /// <param name="Work">A group, or the topic of an exchange.</param>
-    public sealed record MessagesWait(ResourceName Work, string Reason) : Finding;
+    public sealed record MessagesWait(ResourceName Work, WaitReason Reason) : Finding;
 
     /// <param name="Denial">A clause that names the owner and the right.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;

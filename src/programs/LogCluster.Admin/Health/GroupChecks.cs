@@ -28,7 +28,7 @@ internal static class GroupChecks
             if (
                 (await admin.Commits.OfAsync([queue]))[0]
                     .Values.Select(offset => offset.Queue?.WaitReason)
-                    .FirstOrDefault(text => text?.Length > 0) is
+                    .FirstOrDefault(reason => reason is not null) is
                 { } obstacle
             )
                 problems.Add(new Finding.MessagesWait(ResourceName.Group(queue.Group), obstacle));

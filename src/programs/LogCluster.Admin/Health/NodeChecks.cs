@@ -1,5 +1,6 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
 
@@ -107,11 +108,8 @@ public static class NodeChecks
         try
         {
             var connection = await cluster.ConnectAsync(broker);
-            if (!connection.Supports(ApiKey.DescribeCluster))
-                return [];
-            var request = new DescribeClusterRequest { WantsStrandedClients = true };
-            using var response = await connection.SendAsync(request);
-            return response.Body.StrandedClients.ConvertAll(one => new Finding.ClientStranded(one.Host, one.Listener, one.GivenAddress));
+            var result = await connection.Rpc.CallAsync(RpcCalls.ListStrandedClients, new());
+            return result.Response?.Clients.ConvertAll(one => new Finding.ClientStranded(one.Host, one.Listener, one.GivenAddress)) ?? [];
         }
         catch (IOException)
         {

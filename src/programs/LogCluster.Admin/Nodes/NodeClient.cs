@@ -1,6 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Nodes;
 
@@ -55,11 +56,11 @@ public sealed class NodeClient(Cluster cluster)
                 programs[broker.Info.Id.Value] = program;
                 if (program.IsKafka || controllers.Count == 0)
                     continue;
-                using var described = await connection.SendAsync(new DescribeClusterRequest { ProgramsOf = controllers });
-                foreach (var controller in described.Body.Programs)
+                var described = await connection.Rpc.CallAsync(RpcCalls.DescribeControllers, new() { NodeIds = controllers });
+                foreach (var controller in described.Response?.Controllers ?? [])
                     programs[controller.NodeId] = new(controller.IsKafka, controller.Version);
                 // Each further broker would wait for a dead controller again.
-                if (described.Body.Programs.Count > 0)
+                if (described.Response?.Controllers.Count > 0)
                     controllers = [];
             }
             catch (Exception e) when (e is IOException or AdminException)
@@ -150,10 +151,8 @@ public sealed class NodeClient(Cluster cluster)
 
         async Task<TrafficReport?> AskAsync(int id)
         {
-            using var response = await (await cluster.ConnectAsync(new(id))).SendAsync(
-                new DescribeClusterRequest { TrafficSinceMs = sinceMs }
-            );
-            return VersionPrefix.Decode<TrafficReport>(response.Body.Traffic.ToArray());
+            var broker = await cluster.ConnectAsync(new(id));
+            return (await broker.Rpc.CallAsync(RpcCalls.DescribeTraffic, new() { SinceMs = sinceMs })).Response;
         }
     }
 }

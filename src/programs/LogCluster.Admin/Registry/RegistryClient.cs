@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
-using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
 
@@ -16,15 +16,8 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
     internal static RegistryClient Of(Cluster cluster) =>
         new(async call =>
         {
-            var broker = await cluster.AnyAsync();
-            if (!broker.Supports(ApiKey.DescribeCluster))
-                return default;
-            var request = new DescribeClusterRequest { RegistryCall = $"{call.Method} {call.Target}", RegistryBody = call.Body };
-            // A delete tries no second broker, because the first one may have made it.
-            using var response = await (
-                call.Method == "DELETE" ? broker.SendAsync(request) : cluster.CallAnyAsync(any => any.SendAsync(request))
-            );
-            return new(response.Body.RegistryStatus, response.Body.RegistryJson.ToArray());
+            var rpc = call.Method == "DELETE" ? RpcCalls.DeleteFromRegistry : RpcCalls.CallRegistry;
+            return (await cluster.CallAnyAsync(rpc, HttpCalls.Of(call))).ToRegistryReply();
         });
 
     /// <summary>Returns whether the broker runs a registry, even one that rejects requests.</summary>

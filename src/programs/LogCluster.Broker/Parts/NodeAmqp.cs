@@ -7,6 +7,9 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Rpc;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService;
 using LogCluster.QueueService.Runtime;
 
@@ -18,9 +21,6 @@ namespace LogCluster.Broker.Parts;
 /// </summary>
 internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarations, IDisposable
 {
-    /// <summary>A peer takes a frame of a link without waiting for anything.</summary>
-    private static readonly TimeSpan LinkTimeout = TimeSpan.FromSeconds(3);
-
     private readonly Lock _lock = new();
     private readonly List<LeaderRouter> _routers = [];
     private Func<LeaderRouter, AmqpContext>? _createContext;
@@ -72,25 +72,25 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     /// Serves a call of that API for a client of Kafka's protocol, which may change only queues, exchanges, bindings and connections. It
     /// starts no AMQP on a node without it, and only a declaration creates the topology.
     /// </summary>
-    public async Task<(int Status, ReadOnlyMemory<byte> Json)> ManageForToolAsync(
-        Caller caller,
-        string method,
-        string path,
-        ReadOnlyMemory<byte> body
-    )
+    private async Task<RpcResult<HttpReply>> ManageForToolAsync(Caller caller, string method, HttpCall call)
     {
         if (_built is not { } service)
-            return default;
-        var request = new ManagementRequest(caller, method, path) { ReadBodyAsync = () => Task.FromResult(body) };
+            return new HttpReply();
+        var request = new ManagementRequest(caller, method, call.Target) { ReadBodyAsync = () => Task.FromResult(call.Body) };
         var isServed =
             (method == "GET" || request.Path is ["queues" or "exchanges" or "bindings" or "connections", ..])
             && (method == "PUT" || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is not null);
         var response = isServed ? await new AmqpNode(service).ManageAsync(request) : ManagementResponse.Missing;
-        return (response.Status, response.Body);
+        return new HttpReply { Status = response.Status, Body = response.Body };
     }
 
-    /// <inheritdoc cref="QueueNode.Receive"/>
-    public bool Receive(ReadOnlyMemory<byte> frame) => _built?.Receive(frame) ?? false;
+    /// <summary>Registers the handlers of the AMQP calls.</summary>
+    public void Register(RpcTable table)
+    {
+        table.Add(RpcCalls.ReadAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, "GET", call));
+        table.Add(RpcCalls.ChangeAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, call.Method, call));
+        table.Add(RpcCalls.SendAmqpFrame, request => new() { IsAccepted = _built?.Receive(request.Frame) ?? false });
+    }
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
@@ -144,7 +144,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     {
         var service = new QueueNode(
             _createContext!(OpenRouter("amqp-writes", NodeQueues.RequestTimeout)),
-            OpenRouter("amqp-links", LinkTimeout)
+            OpenRouter("amqp-links", RpcCalls.SendAmqpFrame.Timeout)
         );
         if (_image is not null)
             service.Apply(_image, [.. _image.Topics.Values.Select(topic => topic.Id)]);

@@ -5,7 +5,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
-using LogCluster.Protocol;
+using LogCluster.Node.Rpc;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.Broker.Parts;
@@ -19,6 +19,7 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     private readonly CancellationTokenSource _stop = new();
     private readonly List<IDisposable> _connections = [];
     private Lazy<BackupService>? _service;
+    private RpcTable? _table;
     private Task? _rounds;
 
     /// <summary>The node runs on the thread pool, and not in the simulator or on the scheduler of a test.</summary>
@@ -31,7 +32,12 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     {
         _usesPool = SynchronizationContext.Current is null;
         _service = new(() =>
-            new(createContext(Own(new OpenRepositories(connect, node.Runtime.Time, _stop.Token)), _stop.Token), authorizer, OpenRouter)
+            new(
+                createContext(Own(new OpenRepositories(connect, node.Runtime.Time, _stop.Token)), _stop.Token),
+                authorizer,
+                _table!,
+                OpenRouter
+            )
         );
         node.Metrics?.Meter.CreateObservableGauge(
             "logcluster.backup.age",
@@ -47,17 +53,11 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
         );
     }
 
-    /// <summary>Serves the call in a request. The result is empty for one that cannot be read.</summary>
-    public async Task<byte[]> ServeAsync(Sender sender, DescribeClusterRequest request)
+    /// <summary>Registers the handlers of the backup calls. The first call builds the service.</summary>
+    public void Register(RpcTable table)
     {
-        var step = VersionPrefix.Decode<BackupStep>(request.BackupStep);
-        var call = VersionPrefix.Decode<BackupRequest>(request.Backup);
-        // Checksums and uploads must not hold up the event loop.
-        if (_usesPool)
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        return step is not null ? VersionPrefix.Encode(await _service!.Value.ServeAsync(sender, step))
-            : call is not null ? VersionPrefix.Encode(await _service!.Value.ServeAsync(sender, call))
-            : [];
+        _table = table;
+        new BackupHandlers(table, () => _service!.Value, () => _usesPool).Register();
     }
 
     /// <summary>An image follows <see cref="Open"/> in any case: the one that unfences this broker.</summary>

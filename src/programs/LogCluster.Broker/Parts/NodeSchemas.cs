@@ -1,7 +1,11 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Records;
+using LogCluster.Node.Rpc;
 using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
 using LogCluster.SchemaRegistry;
@@ -15,9 +19,6 @@ namespace LogCluster.Broker.Parts;
 /// </summary>
 internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuard, IDisposable
 {
-    /// <summary>A leader may wait for its turn, and then for its followers.</summary>
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
-
     private readonly Lock _lock = new();
     private readonly List<LeaderRouter> _routers = [];
     private Func<LeaderRouter, LeaderRouter, RegistryContext> _createContext = null!;
@@ -42,6 +43,22 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
     public Task<T> RunInTurnAsync<T>(Principal user, Func<T> work) => Built.RunInTurnAsync(user, work);
 
     public Task<bool> TryRefreshAsync() => Built.TryRefreshAsync();
+
+    /// <summary>Registers the handlers of the registry calls.</summary>
+    public void Register(RpcTable table)
+    {
+        table.Add(RpcCalls.CallRegistry, (call, context) => HandleAsync(context.Sender.Caller, call, isForwarded: false));
+        table.Add(RpcCalls.DeleteFromRegistry, (call, context) => HandleAsync(context.Sender.Caller, call, isForwarded: false));
+        table.Add(RpcCalls.ForwardToRegistry, (call, _) => HandleAsync(Caller.TryParse(call.OnBehalfOf), call, isForwarded: true));
+
+        async Task<RpcResult<HttpReply>> HandleAsync(Caller? caller, HttpCall call, bool isForwarded)
+        {
+            if (caller is null)
+                return new Fault(ErrorCode.InvalidRequest, "the forwarded request does not name its caller");
+            var (status, body) = await ServeAsync(caller, new(call.Method, call.Target, call.Body), isForwarded);
+            return new HttpReply { Status = status, Body = body };
+        }
+    }
 
     /// <summary>The reply has status 0 while the registry is off.</summary>
     public async Task<RegistryReply> ServeAsync(Caller caller, RegistryCall call, bool isForwarded)
@@ -77,7 +94,10 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
         lock (_lock)
         {
             _built ??= new(
-                _createContext(OpenRouter("schema-reads", NodeQueues.RequestTimeout), OpenRouter("schema-calls", CallTimeout)),
+                _createContext(
+                    OpenRouter("schema-reads", NodeQueues.RequestTimeout),
+                    OpenRouter("schema-calls", RpcCalls.ForwardToRegistry.Timeout)
+                ),
                 node.Metrics?.Meter
             );
             if (_isStopped)

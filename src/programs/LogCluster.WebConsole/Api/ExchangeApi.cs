@@ -34,7 +34,10 @@ internal static class ExchangeApi
             var client = new ExchangeClient(admin);
             var exchange = await client.RequireAsync(name);
             var status = await client.DescribeAsync(exchange, PendingMax, id);
-            var waits = status.Obstacles.Select(reason => new FindingRow(reason, Remedies.ForWait(ResourceName.Topic(name), reason)));
+            var waits = status.WaitReasons.Select(reason => new FindingRow(
+                reason.Text,
+                Remedies.ForWait(ResourceName.Topic(name), reason)
+            ));
             var owner = (await new ManagementClient(admin.Cluster).ExchangesAsync()).Find(one => one.Topic == exchange.Topic.Name);
             return new ExchangeDetails(RowOf(new ListedExchange(name, owner, exchange)), status, [.. waits]);
         });

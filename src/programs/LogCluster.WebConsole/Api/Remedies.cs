@@ -3,6 +3,8 @@ using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Health;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.WebConsole.Api;
@@ -102,30 +104,23 @@ internal static class Remedies
     }
 
     /// <param name="work">An exchange, or a queue whose dead letters wait.</param>
-    /// <param name="reason">In the words of <see cref="WaitReasons"/>.</param>
-    public static Remedy[] ForWait(ResourceName work, string reason)
-    {
-        var (topic, clause) = WaitReasons.Split(reason);
-        if (Says(WaitReasons.TargetDenied, WaitReasons.SourceDenied, WaitReasons.CronsDenied, WaitReasons.DeadLettersDenied))
-            return [new(RemedyKind.Grant)];
-        if (Says(WaitReasons.Unroutable))
-            return [Configure(work.Name, ExchangeClient.BindingsKey), Configure(work.Name, ExchangeClient.DeadLetterKey)];
-        if (Says(WaitReasons.Undecided, WaitReasons.Keyless, WaitReasons.RefusesRecord))
-            return [Configure(work.Name, ExchangeClient.DeadLetterKey)];
-        if (Says(WaitReasons.DiskFull))
-            return [Configure(work.Name, "retention.ms")];
-        if (Says(WaitReasons.WrongPrefix, WaitReasons.OwnSource))
-            return [new(RemedyKind.ChooseDeadLetterTopic, Name: work.Name)];
-        if (topic is null)
-            return [];
-        if (Says(WaitReasons.Missing))
-            return [new(RemedyKind.CreateTopic, topic, Value: work.IsTopic ? "" : $"{DeadLetterClient.EnableKey}=true")];
-        if (Says(WaitReasons.NotEnabled))
-            return [Configure(topic, DeadLetterClient.EnableKey, "true")];
-        return [Says(WaitReasons.TooLarge) ? Configure(topic, "max.message.bytes") : new(RemedyKind.ShowPartitions, topic)];
-
-        bool Says(params string[] phrases) => phrases.Any(phrase => clause.StartsWith(phrase, StringComparison.Ordinal));
-    }
+    public static Remedy[] ForWait(ResourceName work, WaitReason reason) =>
+        reason.Code switch
+        {
+            WaitCode.PermissionDenied => [new(RemedyKind.Grant)],
+            WaitCode.Unroutable => [Configure(work.Name, ExchangeClient.BindingsKey), Configure(work.Name, ExchangeClient.DeadLetterKey)],
+            WaitCode.Undecided or WaitCode.RecordRejected => [Configure(work.Name, ExchangeClient.DeadLetterKey)],
+            WaitCode.DiskFull => [Configure(work.Name, "retention.ms")],
+            WaitCode.InvalidDeadLetterTopic => [new(RemedyKind.ChooseDeadLetterTopic, Name: work.Name)],
+            _ when reason.Topic.Length == 0 => [],
+            WaitCode.TopicMissing =>
+            [
+                new(RemedyKind.CreateTopic, reason.Topic, Value: work.IsTopic ? "" : $"{DeadLetterClient.EnableKey}=true"),
+            ],
+            WaitCode.DeadLettersDisabled => [Configure(reason.Topic, DeadLetterClient.EnableKey, "true")],
+            WaitCode.RecordTooLarge => [Configure(reason.Topic, "max.message.bytes")],
+            _ => [new(RemedyKind.ShowPartitions, reason.Topic)],
+        };
 
     /// <summary>
     /// Null where the buttons of any group fit. Only a loop gets a skip: a consumer that hangs would hang with the next one.

@@ -80,7 +80,7 @@ internal static class RestoreCommand
                 throw new WrongCommandLineException("--replicas must be at least 1.");
             var request = new BackupRequest
             {
-                Scope = (sbyte)scope,
+                Scope = scope,
                 Name = scope == RestoreScope.All ? "" : context.Get(name),
                 NewName = context.Get(newName) ?? "",
                 VirtualHost = context.Get(host) ?? "",
@@ -101,7 +101,7 @@ internal static class RestoreCommand
             var report = context.Get(execute) ? await RunAsync(context, request, preview) : preview;
             Show(context, report, preview);
             ExecuteOption.Remind(context, execute);
-            return report.Problem.Length > 0 || report.Items.Exists(item => (RestoreState)item.State == RestoreState.Failed)
+            return report.Problem.Length > 0 || report.Items.Exists(item => item.State == RestoreState.Failed)
                 ? ExitCode.Failed
                 : ExitCode.Done;
         });
@@ -118,7 +118,7 @@ internal static class RestoreCommand
         {
             using var progress = Progress.Start(
                 "offsets",
-                preview.Items.Where(item => (RestoreState)item.State == RestoreState.Pending).Sum(item => item.Offsets)
+                preview.Items.Where(item => item.State == RestoreState.Pending).Sum(item => item.Offsets)
             );
             return await context.Admin.Backups.RestoreAsync(
                 request,
@@ -171,12 +171,12 @@ internal static class RestoreCommand
             Say(context, "Before you try another point with --at, free the names: logctl restore cancel");
         if (report.Problem.Length > 0)
             Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
-        if (!isPreview && report.Items.Exists(item => (RestoreState)item.State == RestoreState.Restored))
+        if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Restored))
             Say(context, "Retention, compaction and times to live wait there until you agree: logctl restore release");
     }
 
     private static Shown ActionOf(BackupResponse.RestoreItem item, bool isPreview) =>
-        (RestoreState)item.State switch
+        item.State switch
         {
             RestoreState.Pending => isPreview ? new("would be restored") : new("incomplete", Tone: Tone.Bad),
             RestoreState.Restored => new("restored", Tone: Tone.Good),

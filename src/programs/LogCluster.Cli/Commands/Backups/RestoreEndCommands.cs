@@ -1,6 +1,7 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
+using LogCluster.Protocol;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;

@@ -1,0 +1,71 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Node.Rpc;
+
+namespace LogCluster.Backup;
+
+/// <summary>
+/// The handlers of the internal backup calls. They report a transient failure as KAFKA_STORAGE_ERROR, and a permanent one, such as a
+/// corrupt object, as INVALID_REQUEST. Thread-safe.
+/// </summary>
+/// <param name="service">Returns the service, and builds it on first use.</param>
+/// <param name="usesThreadPool">False in the simulator and on the scheduler of a test.</param>
+public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, Func<bool> usesThreadPool)
+{
+    private BackupContext Node => service().Context;
+
+    private CoordinatorSteps Coordinators => new(Node);
+
+    private LogMarks Marks => new(Node);
+
+    /// <summary>Adds all handlers to the table.</summary>
+    public void Register()
+    {
+        foreach (var action in Enum.GetValues<BackupAction>())
+            table.Add(RpcCalls.Of(action)!, (request, context) => RunAsync(context, () => service().ServeAsync(action, request, context)));
+        AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadPositionsAsync(request.Shard));
+        AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
+        AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
+        AddStep(RpcCalls.MarkStates, request => Marks.MarkStatesAsync(request));
+        AddStep(RpcCalls.MarkEnds, request => Marks.MarkEndsAsync(request));
+        AddStep(RpcCalls.CopyPack, request => PackWriter.CopyAsync(Node, request));
+        AddStep(RpcCalls.FillLog, request => new LogFiller(Node, request).FillAsync());
+        AddStep(RpcCalls.FinishLog, request => new LogFiller(Node, request).FinishAsync());
+        AddCommand(RpcCalls.ReleaseLogs, request => Marks.ReleaseAsync(request));
+        AddCommand(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));
+        AddCommand(RpcCalls.RestoreShareState, request => Coordinators.WriteShareAsync(request.Share));
+        AddCommand(RpcCalls.CreateShareGroup, request => Coordinators.CreateShareGroupAsync(request.Shares));
+        AddCommand(RpcCalls.SkipProducerIds, request => Coordinators.SkipProducerIdsAsync(request.FirstIdMin));
+        AddCommand(RpcCalls.RestoreSchemas, request => Coordinators.WriteSchemasAsync(request));
+    }
+
+    private void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse> =>
+        table.Add(call, (request, context) => RunAsync<TResponse>(context, async () => await step(request)));
+
+    private void AddCommand<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
+        where TRequest : class, IMessage<TRequest> => AddStep(call, async request =>
+        {
+            await step(request);
+            return new EmptyMessage();
+        });
+
+    /// <summary>Runs a handler once this broker's metadata is as new as the sender's, and converts expected failures to errors.</summary>
+    private async Task<RpcResult<TResponse>> RunAsync<TResponse>(RpcContext context, Func<Task<RpcResult<TResponse>>> handle)
+        where TResponse : class
+    {
+        // Checksums and uploads must not block the event loop.
+        if (usesThreadPool())
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        try
+        {
+            await Node.WaitForImageAsync(context.MetadataOffset);
+            return await handle();
+        }
+        catch (Exception e) when (BackupContext.IsExpected(e))
+        {
+            return new Fault(e is InvalidDataException ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError, e.Message.TrimEnd('.'));
+        }
+    }
+}

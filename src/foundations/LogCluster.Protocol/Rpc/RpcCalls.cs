@@ -1,0 +1,129 @@
+using LogCluster.Rules;
+using static LogCluster.Protocol.Rpc.RpcPermission;
+using static LogCluster.Protocol.Rpc.RpcRetry;
+
+namespace LogCluster.Protocol.Rpc;
+
+/// <summary>
+/// The table of all internal calls (decision 0030). Each row has the request and response types, the id, the required permission, the
+/// request size limit, the timeout in seconds, and the retry policy.
+/// </summary>
+public static class RpcCalls
+{
+    /// <summary>The default timeout of a tool. A tool with another timeout scales the timeouts of its calls accordingly.</summary>
+    public const int ToolSeconds = 30;
+
+    private const int StepSeconds = 8;
+
+    /// <summary>Includes the 30 seconds that one object store request may take.</summary>
+    private const int TransferSeconds = 30 + StepSeconds;
+
+    /// <summary>Fits a few strings of the maximum length.</summary>
+    private const int SmallBytes = 256 << 10;
+
+    private const int RestBytes = RegistryCall.BodyBytesMax + SmallBytes;
+
+    /// <summary>Fits a list of all partitions of a very large cluster.</summary>
+    private const int BulkBytes = 100 << 20;
+
+    /// <summary>Only <c>socket.request.max.bytes</c> applies, because the operator configures the maximum message size.</summary>
+    private const int SocketLimitBytes = int.MaxValue;
+
+    // Diagnostics, for tools.
+    public static RpcCall<TrafficRequest, TrafficReport> DescribeTraffic { get; } =
+        new(RpcId.DescribeTraffic, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<ControllerSoftwareRequest, ControllerSoftwareList> DescribeControllers { get; } =
+        new(RpcId.DescribeControllers, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, StrandedClientList> ListStrandedClients { get; } =
+        new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
+        new(RpcId.DescribeExchange, PerResource, SmallBytes, ToolSeconds, Idempotent);
+
+    // The RabbitMQ management API and the schema registry API.
+    public static RpcCall<HttpCall, HttpReply> ReadAmqp { get; } = new(RpcId.ReadAmqp, PerResource, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<HttpCall, HttpReply> ChangeAmqp { get; } = new(RpcId.ChangeAmqp, PerResource, RestBytes, ToolSeconds, Never);
+    public static RpcCall<HttpCall, HttpReply> CallRegistry { get; } =
+        new(RpcId.CallRegistry, PerResource, RestBytes, ToolSeconds, Idempotent);
+    public static RpcCall<HttpCall, HttpReply> DeleteFromRegistry { get; } =
+        new(RpcId.DeleteFromRegistry, PerResource, RestBytes, ToolSeconds, Never);
+    public static RpcCall<HttpCall, HttpReply> ForwardToRegistry { get; } =
+        new(RpcId.ForwardToRegistry, ClusterAction, RestBytes, 10, Never);
+
+    // Queues, between brokers.
+    public static RpcCall<QueuePartitions, EmptyMessage> LoadQueues { get; } =
+        new(RpcId.LoadQueues, ClusterAction, BulkBytes, 6, Idempotent);
+    public static RpcCall<QueuePartitions, EmptyMessage> VerifyQueues { get; } =
+        new(RpcId.VerifyQueues, ClusterAction, BulkBytes, 6, Idempotent);
+    public static RpcCall<AmqpFrameRequest, AmqpFrameResponse> SendAmqpFrame { get; } =
+        new(RpcId.SendAmqpFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
+
+    // Backup operations, from a tool to the backup coordinator.
+    public static RpcCall<BackupRequest, BackupResponse> DescribeBackup { get; } =
+        new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> StartBackup { get; } =
+        new(RpcId.StartBackup, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> StopBackup { get; } =
+        new(RpcId.StopBackup, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> BackUpNow { get; } =
+        new(RpcId.BackUpNow, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> PreviewRestore { get; } =
+        new(RpcId.PreviewRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> StartRestore { get; } =
+        new(RpcId.StartRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> DescribeRestore { get; } =
+        new(RpcId.DescribeRestore, AlterCluster, SmallBytes, ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> CancelRestore { get; } =
+        new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> ReleaseRestore { get; } =
+        new(RpcId.ReleaseRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+
+    // Backup and restore steps, from the backup coordinator to a broker.
+    public static RpcCall<ShardRequest, SavedOffsetList> ReadGroupOffsets { get; } =
+        new(RpcId.ReadGroupOffsets, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<ShardRequest, SavedShareList> ReadShareStates { get; } =
+        new(RpcId.ReadShareStates, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<ShardRequest, AwaitMarkersResponse> AwaitMarkers { get; } =
+        new(RpcId.AwaitMarkers, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<MarkLogsRequest, MarkLogsResponse> MarkStates { get; } =
+        new(RpcId.MarkStates, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<MarkLogsRequest, MarkLogsResponse> MarkEnds { get; } =
+        new(RpcId.MarkEnds, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<CopyPackRequest, CopyPackResponse> CopyPack { get; } =
+        new(RpcId.CopyPack, ClusterAction, BulkBytes, TransferSeconds, Never);
+    public static RpcCall<ReleaseLogsRequest, EmptyMessage> ReleaseLogs { get; } =
+        new(RpcId.ReleaseLogs, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<RestoreLogRequest, RestoreLogResponse> FillLog { get; } =
+        new(RpcId.FillLog, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
+    public static RpcCall<RestoreLogRequest, RestoreLogResponse> FinishLog { get; } =
+        new(RpcId.FinishLog, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
+    public static RpcCall<SavedOffsetList, EmptyMessage> RestoreGroupOffsets { get; } =
+        new(RpcId.RestoreGroupOffsets, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<RestoreShareStateRequest, EmptyMessage> RestoreShareState { get; } =
+        new(RpcId.RestoreShareState, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<SavedShareList, EmptyMessage> CreateShareGroup { get; } =
+        new(RpcId.CreateShareGroup, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<SkipProducerIdsRequest, EmptyMessage> SkipProducerIds { get; } =
+        new(RpcId.SkipProducerIds, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<RestoreSchemasRequest, EmptyMessage> RestoreSchemas { get; } =
+        new(RpcId.RestoreSchemas, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+
+    // From the backup coordinator to the active controller.
+    public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =
+        new(RpcId.RestoreMetadata, ClusterAction, BulkBytes, 30, Idempotent);
+
+    /// <summary>Returns the call for a backup operation; null for an unknown value.</summary>
+    public static RpcCall<BackupRequest, BackupResponse>? Of(BackupAction action) =>
+        action switch
+        {
+            BackupAction.Describe => DescribeBackup,
+            BackupAction.Start => StartBackup,
+            BackupAction.Stop => StopBackup,
+            BackupAction.CopyNow => BackUpNow,
+            BackupAction.PreviewRestore => PreviewRestore,
+            BackupAction.Restore => StartRestore,
+            BackupAction.DescribeRestore => DescribeRestore,
+            BackupAction.CancelRestore => CancelRestore,
+            BackupAction.Release => ReleaseRestore,
+            _ => null,
+        };
+}

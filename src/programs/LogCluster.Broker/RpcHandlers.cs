@@ -1,0 +1,53 @@
+using LogCluster.Coordinators.ShareStates;
+using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Rpc;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+
+namespace LogCluster.Broker;
+
+/// <summary>Registers the handlers of the internal calls for each kind of listener.</summary>
+internal static class RpcHandlers
+{
+    public static RpcTable ForBroker(NodeReplicas replicas, NodeServices services, ControllerPrograms controllers, StrandedClients stranded)
+    {
+        var table = new RpcTable(services.Authorizer);
+        table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
+        table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
+        table.Add(RpcCalls.DescribeControllers, async (request, _) =>
+            new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }
+        );
+        table.Add(RpcCalls.DescribeExchange, new DescribeExchangeHandler(services.Partitions, replicas.Exchanges.Led).HandleAsync);
+        table.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, replicas.Queues.Parts.Load));
+        table.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, replicas.Queues.Parts.Verify));
+        replicas.Amqp.Register(table);
+        replicas.Schemas.Register(table);
+        replicas.Backup.Register(table);
+        return table;
+    }
+
+    public static RpcTable ForController(ControllerClient controller, NodeServices services)
+    {
+        var table = new RpcTable(services.Authorizer);
+        table.Add(RpcCalls.RestoreMetadata, async (request, _) =>
+        {
+            try
+            {
+                return await controller.RestoreMetadataAsync(request, services.Metadata.Current);
+            }
+            catch (Exception e) when (e.IsControllerFault())
+            {
+                return ControllerFaults.Of(e);
+            }
+        });
+        return table;
+    }
+
+    private static EmptyMessage ForEachQueue(QueuePartitions request, Action<ShareKey> action)
+    {
+        request.Partitions.ForEach(index => action(new(request.GroupId, new(request.TopicId, index))));
+        return new();
+    }
+}
