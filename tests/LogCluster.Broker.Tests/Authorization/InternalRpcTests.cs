@@ -38,6 +38,7 @@ public sealed class InternalRpcTests
         cluster.Run(1, async broker =>
         {
             await broker.RegisterAsync(1, Secret, "'int'");
+            Assert.True(await CallAsync(new(broker, isFinalized), RpcCalls.ReadAmqp) is { Response: HttpReply { Status: 200 } });
             Resource[] all = [Resource.Cluster, Resource.Topic("*"), Resource.Group("*")];
             await broker.AddAclsAsync([.. all.Select(resource => Allow(AclOperation.All, resource, "admin"))]);
             await cluster.Delay(TimeSpan.FromSeconds(5));
@@ -96,6 +97,11 @@ public sealed class InternalRpcTests
             await source.BackUpAsync();
         });
         using var target = source.Successor(3);
+        // The backup coordinator must reach the active controller over the network.
+        target.Stop(1);
+        target.World.RunFor(TimeSpan.FromSeconds(10));
+        target.Start(1);
+        Assert.NotEqual(1, target.ActiveController());
         if (!isFinalized)
             TestRpc.UndoFinalize(target);
         target.RunAmqp(1, async channel =>
@@ -106,12 +112,28 @@ public sealed class InternalRpcTests
         });
     }
 
+    [Fact]
+    public async Task Rare_requests_survive_the_legacy_fields()
+    {
+        await CheckAsync(RpcCalls.LoadQueues, new() { GroupId = "g", Partitions = [1, 2] });
+        await CheckAsync(RpcCalls.RestoreSchemas, new() { Offset = 3, Records = [new() { Key = new byte[1], Value = new byte[2] }] });
+        await CheckAsync(RpcCalls.RestoreGroupOffsets, new() { Positions = [new() { Group = "g", Offset = 4 }] });
+        await CheckAsync(RpcCalls.ReleaseLogs, new() { Logs = [new() { Partition = 5, CopiedOffset = 6 }] });
+        await CheckAsync(RpcCalls.SkipProducerIds, new() { FirstIdMin = 7 });
+
+        static async Task CheckAsync<TRequest>(RpcCall<TRequest, EmptyMessage> row, TRequest request)
+            where TRequest : class, IMessage<TRequest> =>
+            Assert.True((await new LegacyLoopback(row, request).CallAsync(row, request)).IsSuccess);
+    }
+
     /// <summary>Several legacy responses have no error field, so a denial only leaves them empty.</summary>
     private static bool IsDenied(RpcCall row, RpcResult<IMessage> result, bool isFinalized) =>
         result switch
         {
             { Code: ErrorCode.ClusterAuthorizationFailed or ErrorCode.TopicAuthorizationFailed } => true,
-            { Response: HttpReply reply } => reply.Status is 401 or 403 || (row.Id == RpcId.ReadAmqp && reply.Status == 404),
+            // The management API hides a queue that the user may not see.
+            { Response: HttpReply reply } => reply.Status is 401 or 403
+                || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
             { Response: AmqpFrameResponse frame } => !frame.IsAccepted,
             _ when isFinalized => false,
             { Response: DescribeExchangeResponse exchange } => exchange.Partitions is [{ ErrorCode: ErrorCode.TopicAuthorizationFailed }],
@@ -148,5 +170,23 @@ public sealed class InternalRpcTests
                 Body = Encoding.UTF8.GetBytes(body),
                 OnBehalfOf = row.Id == RpcId.ForwardToRegistry ? "User:admin at ::1" : "",
             };
+    }
+
+    /// <summary>A client of a cluster that is not finalized, which checks the request that a node would decode.</summary>
+    private sealed class LegacyLoopback(RpcCall row, IMessage expected) : RpcClient(isFinalized: false)
+    {
+        protected override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+            IRequest<TRequest, TResponse> carrier,
+            short version,
+            TimeSpan timeout,
+            Func<TResponse, RpcResult<IMessage>> read
+        )
+        {
+            Assert.False(carrier is DescribeClusterRequest { Rpc.IsEmpty: false });
+            var incoming = IncomingRpc.Find(carrier)!;
+            Assert.Equal(row.Id, incoming.Id);
+            Assert.Equal(VersionPrefix.Encode(expected), VersionPrefix.Encode(incoming.ReadRequest(row).Request));
+            return Task.FromResult(read((TResponse)incoming.WriteResponse(new(new EmptyMessage()))));
+        }
     }
 }
