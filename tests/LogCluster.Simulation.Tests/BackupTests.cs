@@ -10,7 +10,7 @@ public sealed class BackupTests(ITestOutputHelper output)
     public static TheoryData<string> Mistakes => [.. BackupScenario.Mistakes];
 
     [Fact]
-    public void A_director_that_wakes_after_its_successor_begins_a_new_term() => Assert.Null(BackupScenario.Run(32).Violation);
+    public void A_coordinator_that_wakes_after_its_successor_begins_a_new_epoch() => Assert.Null(BackupScenario.Run(32).Violation);
 
     [Fact]
     public void A_destroyed_cluster_comes_back_with_all_that_it_had_acknowledged_before_its_point()

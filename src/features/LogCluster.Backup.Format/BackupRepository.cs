@@ -3,22 +3,22 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// The address that holds the backups of any number of clusters. Keys are relative to it. A fault of the store, also a call that takes
-/// too long, is an <see cref="IOException"/>. A missing or short object is an <see cref="InvalidDataException"/>.
+/// The object store location that contains the backups of any number of clusters. Keys are relative to it. A store failure or timeout
+/// throws <see cref="IOException"/>, and a missing or truncated object <see cref="InvalidDataException"/>.
 /// </summary>
 /// <param name="stop">Fails all calls.</param>
 public sealed class BackupRepository(BucketAddress address, IObjectStore store, TimeProvider time, CancellationToken stop)
 {
-    /// <summary>One call moves some megabytes at most.</summary>
-    public static readonly TimeSpan CallTimeMax = TimeSpan.FromSeconds(30);
+    /// <summary>The timeout of one object store request, which transfers a few megabytes at most.</summary>
+    public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>A listing takes a request for each thousand names.</summary>
-    private static readonly TimeSpan ListTimeMax = TimeSpan.FromMinutes(5);
+    /// <summary>The timeout of a long listing, which needs one request per thousand names.</summary>
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromMinutes(5);
 
-    /// <summary>The backups here that have a point, each with its newest one.</summary>
-    public async Task<List<(BackupArchive Archive, PointName Newest)>> FindBackupsAsync()
+    /// <summary>Lists the non-empty backups in this repository, each with its newest restore point.</summary>
+    public async Task<List<(BackupArchive Archive, RestorePointName Newest)>> FindBackupsAsync()
     {
-        var found = new List<(BackupArchive, PointName)>();
+        var found = new List<(BackupArchive, RestorePointName)>();
         foreach (
             var id in (await ListAsync(""))
                 .Select(name => name.TrimEnd('/'))
@@ -34,13 +34,14 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
         return found;
     }
 
-    /// <param name="isLong">It may have hundreds of thousands of names.</param>
-    public async Task<List<string>> ListAsync(string folder, bool isLong = false)
+    /// <summary>Lists the names directly below a key prefix.</summary>
+    /// <param name="isLong">The listing may have hundreds of thousands of names.</param>
+    public async Task<List<string>> ListAsync(string prefix, bool isLong = false)
     {
         List<string> names = [];
         await CallAsync(
-            async deadline => names = await store.ListAsync(address.KeyPrefix + folder, deadline),
-            isLong ? ListTimeMax : CallTimeMax
+            async deadline => names = await store.ListAsync(address.KeyPrefix + prefix, deadline),
+            isLong ? ListTimeout : RequestTimeout
         );
         return names;
     }
@@ -89,7 +90,7 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
 
     private async Task CallAsync(Func<CancellationToken, Task> call, TimeSpan? limit = null)
     {
-        using var deadline = new CancellationTokenSource(limit ?? CallTimeMax, time);
+        using var deadline = new CancellationTokenSource(limit ?? RequestTimeout, time);
         using var stopping = stop.Register(deadline.Cancel);
         try
         {

@@ -3,44 +3,59 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// Deletes old points, and the objects that no other point names.
+/// Deletes expired restore points, and the objects that no retained restore point references.
 /// <para>
-/// Within a term, a point inherits only from the one before it. So an object from before the oldest kept point is needed exactly if the
-/// first kept point of some term names it. Only those points are read. Newer objects stay, so rounds may go on meanwhile.
+/// Within an epoch, a restore point inherits objects only from its predecessor. So an object that is older than the oldest retained restore
+/// point is live exactly if the first retained one of some epoch references it. Newer objects are never deleted, so rounds may continue.
 /// </para>
 /// </summary>
 public sealed class GarbageCollector(BackupArchive archive)
 {
     private const int DeletionsAtOnce = 4;
 
-    /// <summary>Keeps the last point at or before a time, and all later ones. Returns the oldest that stays.</summary>
-    public async Task<PointName?> RunAsync(long keptFromMs)
+    /// <summary>
+    /// Collects garbage, retaining the last restore point at or before a time and all later ones. Returns the oldest retained one.
+    /// </summary>
+    public async Task<RestorePointName?> RunAsync(long keptFromMs)
     {
         var names = await archive.ListPointsAsync();
         // A clock that was set back gives a new point an old time.
         var oldCount = names.TakeWhile(name => name.TimeMs <= keptFromMs).Count();
         if (await archive.ReadFirstAsync(names.Take(oldCount).Reverse()) is not var (oldest, _))
             return names.FirstOrDefault();
-        var needed = new List<BackupPoint.SavedTopic>();
-        foreach (var term in names.SkipWhile(name => name != oldest).GroupBy(name => name.Round.Term))
+        var needed = new List<RestorePoint.SavedTopic>();
+        foreach (var epoch in names.SkipWhile(name => name != oldest).GroupBy(name => name.Round.Epoch))
             needed.AddRange(
-                (await archive.ReadFirstAsync(term))?.Point.Topics ?? throw new InvalidDataException($"the point {term.First()} is damaged")
+                (await archive.ReadFirstAsync(epoch))?.Point.Topics
+                    ?? throw new InvalidDataException($"the point {epoch.First()} is damaged")
             );
 
-        // The points go first, so that none ever names a deleted object.
-        await DeleteAsync(archive.PointsFolder, oldest.Round, spared: []);
-        var byFolder = needed.ToLookup(topic => $"{topic.Id}/", StringComparer.Ordinal);
-        foreach (var folder in (await archive.Place.ListAsync(archive.TopicsFolder, isLong: true)).Where(name => name.EndsWith('/')))
+        var newest = ((await archive.ReadFirstAsync(names.TakeLast(1)))?.Point.Topics ?? []).ToLookup(
+            topic => $"{topic.Id}/",
+            StringComparer.Ordinal
+        );
+
+        // Restore points are deleted first, so that none ever references a deleted object.
+        Invariant.Check(names.TrueForAll(name => !name.Round.IsBefore(oldest.Round) || (name.TimeMs <= keptFromMs && name != names[^1])));
+        await DeleteAsync(archive.PointsPrefix, oldest.Round, live: []);
+        var byPrefix = needed.ToLookup(topic => $"{topic.Id}/", StringComparer.Ordinal);
+        foreach (var prefix in (await archive.Repository.ListAsync(archive.TopicsPrefix, isLong: true)).Where(name => name.EndsWith('/')))
         {
-            if (await TryNameObjectsAsync(byFolder[folder]) is { } spared)
-                await DeleteAsync(archive.TopicsFolder + folder, oldest.Round, spared);
+            if (await TryListReferencedAsync(byPrefix[prefix]) is not { } live)
+                continue;
+            // Checks the inheritance rule independently: the newest restore point must not lose an object.
+            var inUse = await TryListReferencedAsync(newest[prefix]) ?? [];
+            Invariant.Check(!inUse.Any(name => IsGarbage(name, oldest.Round, live)));
+            await DeleteAsync(archive.TopicsPrefix + prefix, oldest.Round, live);
         }
 
         return oldest;
     }
 
-    /// <summary>Null if an index is damaged: nothing is deleted because something else cannot be read.</summary>
-    private async Task<HashSet<string>?> TryNameObjectsAsync(IEnumerable<BackupPoint.SavedTopic> versions)
+    /// <summary>
+    /// Returns the objects that these versions of a topic reference; null if an index is corrupt, so that nothing is deleted.
+    /// </summary>
+    private async Task<HashSet<string>?> TryListReferencedAsync(IEnumerable<RestorePoint.SavedTopic> versions)
     {
         var names = new HashSet<string>(StringComparer.Ordinal);
         try
@@ -59,8 +74,11 @@ public sealed class GarbageCollector(BackupArchive archive)
         return names;
     }
 
-    private async Task DeleteAsync(string folder, RoundId firstKept, HashSet<string> spared) =>
-        await (await archive.Place.ListAsync(folder, isLong: true))
-            .Where(name => RoundId.Of(name)?.IsBefore(firstKept) == true && !spared.Contains(name))
-            .ForEachAsync(DeletionsAtOnce, name => archive.Place.DeleteAsync(folder + name));
+    private static bool IsGarbage(string name, RoundId firstKept, HashSet<string> live) =>
+        RoundId.Of(name)?.IsBefore(firstKept) == true && !live.Contains(name);
+
+    private async Task DeleteAsync(string prefix, RoundId firstKept, HashSet<string> live) =>
+        await (await archive.Repository.ListAsync(prefix, isLong: true))
+            .Where(name => IsGarbage(name, firstKept, live))
+            .ForEachAsync(DeletionsAtOnce, name => archive.Repository.DeleteAsync(prefix + name));
 }

@@ -2,29 +2,29 @@ using System.Globalization;
 
 namespace LogCluster.Backup.Format;
 
-/// <summary>One round of one director. It begins the name of each object that the round writes.</summary>
-/// <param name="Term">Higher for each director than for those before it.</param>
-public sealed record RoundId(long Term, long Number)
+/// <summary>Identifies one backup round. It prefixes the name of every object that the round writes.</summary>
+/// <param name="Epoch">Higher for each coordinator than for those before it.</param>
+public sealed record RoundId(long Epoch, long Number)
 {
-    /// <summary>The round of an object; null for a name that no round gives.</summary>
+    /// <summary>Parses the round from an object name; null for a foreign name.</summary>
     public static RoundId? Of(string name) =>
-        name.Split('-') is [var first, var second, _] && NumberOf(first) is { } term && NumberOf(second) is { } number
-            ? new(term, number)
+        name.Split('-') is [var first, var second, _] && NumberOf(first) is { } epoch && NumberOf(second) is { } number
+            ? new(epoch, number)
             : null;
 
-    public bool IsBefore(RoundId other) => (Term, Number).CompareTo((other.Term, other.Number)) < 0;
+    public bool IsBefore(RoundId other) => (Epoch, Number).CompareTo((other.Epoch, other.Number)) < 0;
 
-    public override string ToString() => $"{Term:D12}-{Number:D8}";
+    public override string ToString() => $"{Epoch:D12}-{Number:D8}";
 
     internal static long? NumberOf(string text) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
 }
 
-/// <summary>The name of a point. It has the time, so a listing is enough to choose one.</summary>
-public sealed record PointName(RoundId Round, long TimeMs)
+/// <summary>The object name of a restore point. It includes the time, so a listing is enough to select one.</summary>
+public sealed record RestorePointName(RoundId Round, long TimeMs)
 {
-    /// <summary>Null for the name of anything else.</summary>
-    public static PointName? Parse(string name) =>
+    /// <summary>Parses an object name; null unless it names a restore point.</summary>
+    public static RestorePointName? Parse(string name) =>
         RoundId.Of(name) is { } round && RoundId.NumberOf(name.Split('-')[^1]) is { } timeMs ? new(round, timeMs) : null;
 
     public override string ToString() => $"{Round}-{TimeMs}";

@@ -29,8 +29,8 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.MarkStates, request => Marks.MarkStatesAsync(request));
         AddStep(RpcCalls.MarkEnds, request => Marks.MarkEndsAsync(request));
         AddStep(RpcCalls.CopyPack, request => PackWriter.CopyAsync(Node, request));
-        AddStep(RpcCalls.FillLog, request => new LogFiller(Node, request).FillAsync());
-        AddStep(RpcCalls.FinishLog, request => new LogFiller(Node, request).FinishAsync());
+        AddStep(RpcCalls.FillLog, request => new LogRestorer(Node, request).FillAsync());
+        AddStep(RpcCalls.FinishLog, request => new LogRestorer(Node, request).FinishAsync());
         AddCommand(RpcCalls.ReleaseLogs, request => Marks.ReleaseAsync(request));
         AddCommand(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));
         AddCommand(RpcCalls.RestoreShareState, request => Coordinators.WriteShareAsync(request.Share));

@@ -11,7 +11,7 @@ using LogCluster.Node.Rpc;
 namespace LogCluster.Backup;
 
 /// <summary>
-/// Backups and restores on one broker: it serves the steps of the director, and on the director the operators. Thread-safe.
+/// Runs backups and restores on one broker, and serves operator requests while it is the backup coordinator. Thread-safe.
 /// </summary>
 public sealed class BackupService
 {
@@ -24,6 +24,7 @@ public sealed class BackupService
     private readonly RestoreCoordinator _restores;
     private readonly BackupStatus _status;
 
+    /// <summary>Creates the service without starting its loops.</summary>
     /// <param name="openRouter">Opens connections to the other brokers, with a timeout. The caller closes them.</param>
     public BackupService(BackupContext node, Authorizer authorizer, RpcTable handlers, Func<TimeSpan, LeaderRouter> openRouter)
     {
@@ -33,12 +34,12 @@ public sealed class BackupService
         _status = new(node, _backups);
     }
 
-    /// <summary>The age of the last complete point; null unless this broker directs a backup.</summary>
-    public long? AgeMs => _node.IsDirector && _node.Address.Length > 0 ? _status.AgeMs : null;
+    /// <summary>The age of the last complete restore point; null unless this broker coordinates a backup.</summary>
+    public long? AgeMs => _node.IsCoordinator && _node.Address.Length > 0 ? _status.AgeMs : null;
 
     internal BackupContext Context => _node;
 
-    /// <summary>Runs the rounds until the node stops. Call it once the backup is on.</summary>
+    /// <summary>Runs backup rounds until the node stops. Call it once the backup is enabled.</summary>
     public async Task RunAsync()
     {
         var watching = _node.Runtime.Loops.RunAsync("watch of the backup", WatchAsync);
@@ -50,7 +51,7 @@ public sealed class BackupService
     internal async Task<RpcResult<BackupResponse>> ServeAsync(BackupAction action, BackupRequest request, RpcContext context)
     {
         // Any broker can report that the backup is disabled.
-        if (!_node.IsDirector && (action != BackupAction.Describe || _node.Address.Length > 0))
+        if (!_node.IsCoordinator && (action != BackupAction.Describe || _node.Address.Length > 0))
             return new Fault(ErrorCode.NotController, $"broker {_node.Self} is not the backup coordinator");
         var (sender, access, _) = context;
         var response = new BackupResponse();
@@ -62,7 +63,7 @@ public sealed class BackupService
         return response;
     }
 
-    /// <summary>Returns the change for the audit log; null without one.</summary>
+    /// <summary>Runs an operation, and returns its description for the audit log; null if it changes nothing.</summary>
     private async Task<string?> RunAsync(BackupAction action, BackupRequest request, BackupResponse response)
     {
         switch (action)
@@ -101,7 +102,9 @@ public sealed class BackupService
         }
     }
 
-    /// <summary>Tries the place first, so that a wrong address does not replace one that works.</summary>
+    /// <summary>
+    /// Enables or reconfigures the backup. It probes the repository first, so a wrong address cannot replace a working one.
+    /// </summary>
     private async Task<BackupRepository> StartAsync(BackupRequest request)
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
@@ -109,13 +112,13 @@ public sealed class BackupService
             throw new InvalidDataException("the backup needs an address: s3://BUCKET/PREFIX, or a directory");
         if (request.Key.Length is > 0 and < KeyLengthMin)
             throw new InvalidDataException($"the key needs at least {KeyLengthMin} characters");
-        var (place, probe) = (_node.Places.At(address), $"probe-{_node.NewId()}");
+        var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
         try
         {
-            await place.ListAsync("");
-            await place.PutAsync(probe, new byte[1]);
-            await place.ReadAsync(probe, 0, new byte[1]);
-            await place.DeleteAsync(probe);
+            await repository.ListAsync("");
+            await repository.PutAsync(probe, new byte[1]);
+            await repository.ReadAsync(probe, 0, new byte[1]);
+            await repository.DeleteAsync(probe);
         }
         catch (IOException e)
         {
@@ -136,10 +139,10 @@ public sealed class BackupService
             [ConfigResource.AllBrokers],
             given.Select(setting => (BackupKeys.Prefix + setting.Key, (string?)setting.Value))
         );
-        return place;
+        return repository;
     }
 
-    /// <summary>Notices a new director, new settings and a full disk, also while a round hangs.</summary>
+    /// <summary>Watches for a coordinator change, new settings and a full disk, even while a round hangs.</summary>
     private async Task WatchAsync()
     {
         var marks = new LogMarks(_node);
@@ -159,6 +162,6 @@ public sealed class BackupService
             wasFull = isFull;
         }
 
-        (bool, string, long, string?) Inputs() => (_node.IsDirector, _node.Address, _node.Config.BackupLagMs, _node.Config.BackupKey);
+        (bool, string, long, string?) Inputs() => (_node.IsCoordinator, _node.Address, _node.Config.BackupLagMs, _node.Config.BackupKey);
     }
 }

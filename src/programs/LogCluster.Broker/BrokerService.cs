@@ -215,7 +215,7 @@ internal sealed class BrokerService : IDisposable
         return address;
     }
 
-    private BackupContext CreateBackupContext(OpenRepositories places, CancellationToken stopping) =>
+    private BackupContext CreateBackupContext(RepositoryCache repositories, CancellationToken stopping) =>
         new()
         {
             Self = _self,
@@ -233,8 +233,8 @@ internal sealed class BrokerService : IDisposable
             ShareStateTopic = _services.ShareStateTopic,
             RequireRegistry = () => _replicas.Schemas.Built,
             RequireQueueService = _replicas.Amqp.Require,
-            Rules = _replicas.Backup.Rules,
-            Places = places,
+            Failpoints = _replicas.Backup.Failpoints,
+            Repositories = repositories,
             Stopping = stopping,
         };
 

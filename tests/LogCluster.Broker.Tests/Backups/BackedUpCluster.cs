@@ -7,7 +7,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Broker.Tests.Backups;
 
-/// <summary>What an operator does with backups. Node 1 is the director.</summary>
+/// <summary>What an operator does with backups. Node 1 is the coordinator.</summary>
 internal static class BackedUpCluster
 {
     public const string Address = "s3://bucket/backups";

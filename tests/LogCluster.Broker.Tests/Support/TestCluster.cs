@@ -1,3 +1,4 @@
+using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Parts;
 using LogCluster.KafkaApi.Gateway;
 using LogCluster.Metadata.Configuration;
@@ -89,6 +90,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>The injected gateway bugs of nodes that start later.</summary>
     public GatewayFailpoints Gateway { get; set; } = GatewayFailpoints.Right;
 
+    /// <summary>The backup failpoints of the nodes that start from now on.</summary>
+    public BackupFailpoints Backup { get; set; } = BackupFailpoints.Right;
+
     public SimulatedBucket Bucket => World.Bucket;
 
     /// <summary>Called for each image before a node applies it.</summary>
@@ -127,6 +131,7 @@ internal sealed class TestCluster : IDisposable
             {
                 Replication = Replication,
                 Gateway = Gateway,
+                Backup = Backup,
                 Published = image =>
                 {
                     Image = image;

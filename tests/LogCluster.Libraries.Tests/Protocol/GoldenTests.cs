@@ -36,7 +36,7 @@ public sealed class GoldenTests
             typeof(QueueNotes),
             typeof(QueueOutline),
             typeof(DeclaredNotes),
-            typeof(BackupPoint),
+            typeof(RestorePoint),
             typeof(GroupNotes),
             typeof(TrafficReport),
             typeof(OffsetChangeKey),

@@ -3,22 +3,22 @@ using LogCluster.Storage.Objects;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Reads all points of the one backup in a bucket. A sweep must have left every object that any of them names.</summary>
+/// <summary>Reads all points of the one backup in a bucket. Garbage collection must have left every referenced object.</summary>
 internal static class ArchiveAudit
 {
     /// <summary>Returns the time of any point that has all topics.</summary>
     public static async Task<long> ChoosePointAsync(SimulatedWorld world, SimulatedNode machine)
     {
         using var store = world.Bucket.Open(machine);
-        var place = new BackupRepository(BucketAddress.Parse(BackupScenario.Address, ""), store, machine.Time, CancellationToken.None);
-        var (archive, _) = (await place.FindBackupsAsync()).Single();
+        var repository = new BackupRepository(BucketAddress.Parse(BackupScenario.Address, ""), store, machine.Time, CancellationToken.None);
+        var (archive, _) = (await repository.FindBackupsAsync()).Single();
         var complete = new List<long>();
         foreach (var name in await archive.ListPointsAsync())
         {
             var point = await archive.ReadAsync(name);
             foreach (var topic in point.Topics)
             {
-                if ((await TopicCheck.RunAsync(archive, topic)).Damage is [var damage, ..])
+                if ((await TopicVerification.RunAsync(archive, topic)).Damage is [var damage, ..])
                     throw world.Fail($"in the point {name}, {damage}");
             }
 

@@ -21,12 +21,12 @@ internal sealed class PointAudit(ClusterWorkload workload, BackupLedger ledger) 
             foreach (var (key, bytes) in World.Bucket.Objects)
             {
                 if (key.Contains("/points/", StringComparison.Ordinal) && _seen.Add(key))
-                    Check(PointCodec.Decode(bytes, bytes[PointCodec.HeaderBytes..])!);
+                    Check(RestorePointCodec.Decode(bytes, bytes[RestorePointCodec.HeaderBytes..])!);
             }
         }
     }
 
-    private void Check(BackupPoint point)
+    private void Check(RestorePoint point)
     {
         if (point.Topics.Find(topic => topic.Name == BackupLedger.Copies && topic.TimeMs == point.TimeMs) is not { } copies)
             return;

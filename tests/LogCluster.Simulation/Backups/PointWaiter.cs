@@ -28,15 +28,20 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
     {
         (request ??= new()).Action = action;
         BackupResponse result = null!;
-        await RepeatAsync(Director, new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) }, version: 0, response =>
-        {
-            result = VersionPrefix.Decode<BackupResponse>(response.Backup)!;
-            return result.ErrorCode == ErrorCode.InvalidRequest
-                ? throw World.Fail($"{action} is refused: {result.ErrorMessage}")
-                : result.ErrorCode;
-        });
+        await RepeatAsync(
+            BackupCoordinatorId,
+            new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) },
+            version: 0,
+            response =>
+            {
+                result = VersionPrefix.Decode<BackupResponse>(response.Backup)!;
+                return result.ErrorCode == ErrorCode.InvalidRequest
+                    ? throw World.Fail($"{action} is refused: {result.ErrorMessage}")
+                    : result.ErrorCode;
+            }
+        );
         return result;
     }
 
-    private int Director() => Cluster.Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;
+    private int BackupCoordinatorId() => Cluster.Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;
 }

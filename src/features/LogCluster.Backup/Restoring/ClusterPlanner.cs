@@ -9,8 +9,8 @@ using LogCluster.Rules;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Plans the parts of a restore that belong to no topic: users, ACLs, quotas, and the settings of all brokers. A running cluster gets
-/// none of them unasked, because a right may have been revoked since, and a default would change its other topics.
+/// Plans the cluster-wide part of a restore: users, ACLs, quotas and broker settings. A cluster with topics gets none by default, because a
+/// permission may have been revoked since, and a broker setting would affect its other topics.
 /// </summary>
 internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, RestorePlan plan)
 {
@@ -18,7 +18,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
 
     private Selection Selection => plan.Selection;
 
-    /// <summary>It has no topics but those that this restore has begun, and is not the source of the backup.</summary>
+    /// <summary>Whether the cluster has no topics besides incomplete restored ones, and is not the source of the backup.</summary>
     private bool IsEmpty => plan.Archive.Id != node.BackupId && !image.Topics.Values.Any(topic => BackupKeys.Covers(topic, image));
 
     public void Plan()
@@ -30,10 +30,10 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         PlanVirtualHosts(ConfigDefinition.SplitList(saved.Find(setting => setting.Key == HostsKey).Value ?? ""));
         if (!Selection.IsWide)
             return;
-        var rights = Selection.Metadata.FindAll(IsInScope);
+        var permissions = Selection.Metadata.FindAll(IsInScope);
         if (plan.Request.WithUsers == 1 || (plan.Request.WithUsers < 0 && isNewCluster))
-            PlanAccess(rights);
-        else if (plan.Request.WithUsers < 0 && rights.Count + plan.Point.UserCount > 0)
+            PlanAccess(permissions);
+        else if (plan.Request.WithUsers < 0 && permissions.Count + plan.Point.UserCount > 0)
             plan.Report.Notes.Add("Users, ACLs and quotas stay as they are. To add those of the backup, use --with-users.");
     }
 
@@ -47,14 +47,14 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             plan.BrokerSettings.Add((HostsKey, string.Join(',', node.Config.AmqpVirtualHosts.Concat(missing))));
     }
 
-    private void PlanAccess(List<IMetadataRecord> rights)
+    private void PlanAccess(List<IMetadataRecord> permissions)
     {
-        plan.Access.AddRange([.. OpenCredentials().Where(IsInScope), .. rights]);
+        plan.Access.AddRange([.. OpenCredentials().Where(IsInScope), .. permissions]);
         var userCount = plan.Access.OfType<UserScramCredentialRecord>().DistinctBy(user => user.Name, StringComparer.Ordinal).Count();
-        var aclCount = rights.OfType<AccessControlEntryRecord>().Count();
+        var aclCount = permissions.OfType<AccessControlEntryRecord>().Count();
         if (plan.Access.Count > 0)
             plan.Report.Notes.Add(
-                $"{Plural.Of(userCount, "user")}, {Plural.Of(aclCount, "ACL")} and {Plural.Of(rights.Count - aclCount, "quota")} "
+                $"{Plural.Of(userCount, "user")}, {Plural.Of(aclCount, "ACL")} and {Plural.Of(permissions.Count - aclCount, "quota")} "
                     + "are added where the cluster lacks them."
             );
     }

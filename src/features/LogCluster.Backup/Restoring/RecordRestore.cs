@@ -1,10 +1,10 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>Has the leader of a restored partition fill it, step by step, within the rate of the whole restore. Thread-safe.</summary>
+/// <summary>Restores the records of partitions through their leaders, within the throughput limit of the restore. Thread-safe.</summary>
 internal sealed class RecordRestore(BackupContext node, StepSender steps, RestorePlan plan, Retries retries)
 {
     private readonly Pacer _pacer = new(() => RateOf(node, plan), node.Time);
@@ -13,9 +13,10 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
 
     private static int ExtentsPerStep => Knob.Of(64);
 
-    /// <summary>Each response says where the log ends, and the next step goes on from there. A new leader may have less.</summary>
+    /// <summary>Fills and completes one partition. Each step resumes at the reported log end offset, which a failover may lower.</summary>
     public async Task FillAsync(PlannedTopic topic, SavedPartition saved, List<Extent> extents)
     {
+        Invariant.Check(!topic.Id.IsZero);
         var (reached, isFinished) = (saved.StartOffset, false);
         while (!isFinished)
         {
@@ -37,6 +38,9 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
                 isFinished = true;
             });
         }
+
+        lock (plan.Report.Items)
+            topic.FinishedCount++;
     }
 
     private static long RateOf(BackupContext node, RestorePlan plan) =>

@@ -6,8 +6,8 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Runs one restore at a time, and keeps the report of the last. A request that cannot be served throws
-/// <see cref="InvalidDataException"/>. Thread-safe.
+/// Runs one restore at a time, and keeps the report of the last. A request that cannot be served throws <see cref="InvalidDataException"/>.
+/// Thread-safe.
 /// </summary>
 internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
 {
@@ -15,13 +15,13 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
     private volatile Job? _job;
     private Task _running = Task.CompletedTask;
 
-    /// <summary>Null without a restore, and after one that another director has to go on with.</summary>
+    /// <summary>The report of the last restore; null without one, or if another coordinator must resume it.</summary>
     public BackupResponse.RestoreReport? Report => _job?.Plan.Report;
 
     public async Task<BackupResponse.RestoreReport> PreviewAsync(BackupRequest request) =>
         (await RestorePlanner.PlanAsync(node, steps, request)).Report;
 
-    /// <summary>The request of the running restore gets its report. With other options, that restore goes on under them.</summary>
+    /// <summary>Starts a restore. Repeating the running request returns its report, and changed options restart it.</summary>
     public async Task<BackupResponse.RestoreReport> BeginAsync(BackupRequest request)
     {
         using var turn = await _turn.AcquireAsync();
@@ -53,6 +53,8 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         var topology = await Definitions.FindTopologyAsync(node);
         foreach (var name in image.Topics.Keys.Where(image.IsRestoring))
         {
+            // Only a topic that a restore has created is deleted, and only after that restore has stopped.
+            Invariant.Check(_running.IsCompleted && image.RestoreSourceOf(name) is not null);
             // The group of a queue that was never declared would keep its name from the next one.
             var group = new ConfigResource(ConfigResource.GroupType, name);
             var queueId = QueueResources.QueueIdOf(ConfigResource.Topic(name), image);
@@ -71,7 +73,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         await node.FetchImageAsync();
     }
 
-    /// <summary>Lets the records of these topics expire, if they are restored and complete.</summary>
+    /// <summary>Resumes retention, compaction and TTLs for those of the topics that are completely restored.</summary>
     public async Task ReleaseAsync(List<string> topics)
     {
         var image = await node.FetchImageAsync();
@@ -100,7 +102,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         catch (OperationCanceledException)
         {
             report.Problem = "it was cancelled";
-            _job = job.Stop.IsCancellationRequested && node.IsDirector ? job : null;
+            _job = job.Stop.IsCancellationRequested && node.IsCoordinator ? job : null;
         }
         catch (Exception e)
         {

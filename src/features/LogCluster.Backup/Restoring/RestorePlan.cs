@@ -1,9 +1,9 @@
 using LogCluster.Protocol.MetadataRecords;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>All that a restore will do. Its report is the preview, and later shows the progress.</summary>
+/// <summary>The plan of one restore. Its report is first the preview, and then shows the progress.</summary>
 internal sealed record RestorePlan(
     BackupRequest Request,
     string Address,
@@ -23,12 +23,13 @@ internal sealed record RestorePlan(
     /// <summary>The settings for all brokers.</summary>
     public List<(string Key, string? Value)> BrokerSettings { get; } = [];
 
-    /// <summary>Null if the registry needs nothing.</summary>
+    /// <summary>The schemas to restore; null if the registry lacks none.</summary>
     public SchemaRestore? Schemas { get; set; }
 
-    public BackupPoint Point => Selection.Point;
+    public RestorePoint Point => Selection.Point;
 }
 
+/// <summary>A topic that a restore creates and fills.</summary>
 /// <param name="Source">The value of its <c>restore.source</c>.</param>
 /// <param name="Item">Its line in the report.</param>
 internal sealed record PlannedTopic(
@@ -39,8 +40,11 @@ internal sealed record PlannedTopic(
     BackupResponse.RestoreItem Item
 )
 {
-    /// <summary>Zero until it is created.</summary>
+    /// <summary>The new topic id; zero until the topic is created.</summary>
     public Uuid Id { get; set; }
+
+    /// <summary>The number of partitions whose records are completely restored.</summary>
+    public int FinishedCount { get; set; }
 
     public List<SavedPosition> Positions { get; } = [];
 
@@ -49,6 +53,7 @@ internal sealed record PlannedTopic(
     public bool IsPending => Item.State == RestoreState.Pending;
 }
 
+/// <summary>A queue that a restore declares.</summary>
 /// <param name="Target">The queue with its new id and names.</param>
 /// <param name="Topic">Null if the queue reads a topic that the cluster still has.</param>
 internal sealed record PlannedQueue(QueueRecord Saved, QueueRecord Target, PlannedTopic? Topic, BackupResponse.RestoreItem Item);

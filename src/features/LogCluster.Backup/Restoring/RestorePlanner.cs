@@ -4,12 +4,12 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService.Topologies;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Compares a point with the cluster, and plans what is missing. It changes nothing. A request that cannot be served throws
+/// Compares a restore point with the cluster, and plans what is missing. It changes nothing. A request that cannot be served throws
 /// <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
 internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCache? topology, RestorePlan plan)
@@ -29,10 +29,10 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     {
         var image = await node.FetchImageAsync();
         var report = new BackupResponse.RestoreReport();
-        var choice = new PointChoice(node, request, report.Notes);
-        var (archive, selection) = await choice.ChooseAsync();
+        var selector = new RestorePointSelector(node, request, report.Notes);
+        var (archive, selection) = await selector.ChooseAsync();
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
-        var plan = new RestorePlan(request, choice.Address, archive, selection, report);
+        var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         planner.PlanTopicsAndQueues();
         var shards = await steps.SendToShardsAsync(InternalTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
@@ -74,7 +74,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
 
     private RestoreState StateOf(SavedTopic topic, string name) =>
         image.FindTopic(name) is null ? (topic.TimeMs == plan.Point.TimeMs ? RestoreState.Pending : RestoreState.Failed)
-        : image.RestoreSourceOf(name) == PointChoice.SourceOf(plan.Archive, plan.Point, topic)
+        : image.RestoreSourceOf(name) == RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic)
             ? (image.IsRestoring(name) ? RestoreState.Pending : RestoreState.Restored)
         : image.IsRestoring(name)
             ? throw new InvalidDataException($"another restore has begun {name}; repeat that one, or end it with logctl restore cancel")
@@ -123,7 +123,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             plan.Report.Notes.Add($"{name} gets no targets, or it would deliver beside {topic.Name}. Its messages wait for a binding.");
         foreach (var setting in settings)
             (setting.ResourceName, setting.Value) = (name, setting.Name == QueueResources.IdKey ? $"{queueId}" : setting.Value);
-        plan.Topics.Add(new(topic, name, PointChoice.SourceOf(plan.Archive, plan.Point, topic), settings, item));
+        plan.Topics.Add(new(topic, name, RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic), settings, item));
         return plan.Topics[^1];
     }
 
@@ -190,7 +190,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             : states.Min();
     }
 
-    /// <summary>Of a saved and a surviving position the lower one counts: the results of the work in between may be lost too.</summary>
+    /// <summary>
+    /// Plans the committed offsets. The lower of a saved and a surviving offset wins, because the results in between may be lost.
+    /// </summary>
     private void PlanPositions(IEnumerable<SavedPosition> present)
     {
         var saved = plan.Point.Positions.ToLookup(position => position.Topic, StringComparer.Ordinal);

@@ -4,15 +4,15 @@ using LogCluster.Coordinators.ShareStates;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Carries out a plan. Each part may be repeated, so the next director plans again and goes on.
+/// Executes a restore plan. Each phase is idempotent, so the next coordinator can plan again and resume.
 /// <code>
 /// 1. create    the topics, hidden from clients, and the queues that own them: now no client can take their names
-/// 2. state     owners, rights, the settings of groups, committed offsets and the states of queues
+/// 2. state     owners, permissions, the settings of groups, committed offsets and the states of queues
 /// 3. fill      the logs
 /// 4. connect   exchanges and bindings, so that no dead letter or due message finds its way missing
 /// 5. show      the topics that are complete
@@ -21,7 +21,7 @@ namespace LogCluster.Backup.Restoring;
 /// </summary>
 internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePlan plan, Retries retries)
 {
-    /// <summary>So many fit into a batch, even with the longest values.</summary>
+    /// <summary>The number of records per request, which fits into one batch even with the longest values.</summary>
     private const int RecordsPerRequest = 100;
 
     private readonly TopologyRestore _topology = new(node, plan, retries);
@@ -51,7 +51,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
         await _topology.ConnectAsync(declared.Union(Queues));
         FailQueuesWithoutTopics();
-        await retries.RunAsync(ShowAsync);
+        await retries.RunAsync(PublishTopicsAsync);
     }
 
     private async Task PrepareClusterAsync()
@@ -66,7 +66,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             );
     }
 
-    /// <summary>A queue over a surviving topic waits for its release like any other.</summary>
+    /// <summary>Pauses TTLs and retention for restored queues whose topic still exists, until the operator releases them.</summary>
     private async Task SuspendExpiryAsync()
     {
         foreach (var queue in Queues.Where(queue => queue.Topic is null && node.Image.RestoreSourceOf(queue.Target.Topic) is null))
@@ -104,7 +104,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     }
 
     /// <summary>
-    /// A group that has settings keeps them. Records that belong together go in one request, as each adds only what is missing.
+    /// Restores owners, group settings, ACLs, quotas and users. Existing group settings are preserved. Related records share one request,
+    /// because the controller adds only what is missing.
     /// </summary>
     private async Task WriteMetadataAsync()
     {
@@ -123,7 +124,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             .. Topics.Select(topic => topic.Settings.FindAll(setting => setting.Owners.Count > 0)).Where(owned => owned.Count > 0),
             .. groups,
             .. Queues.Select(GroupSettingsOf),
-            // Denials come first, and users last, so that none ever has more rights than it had.
+            // Denials come first, and users last, so that none ever has more permissions than it had.
             .. plan
                 .Access.OrderBy(record => (record is UserScramCredentialRecord, (record as AccessControlEntryRecord)?.PermissionType))
                 .GroupBy(record => (record as UserScramCredentialRecord)?.Name ?? (object)record),
@@ -202,7 +203,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             };
     }
 
-    /// <summary>A topic's list of extents is read for its first partition, and is dropped with its last.</summary>
+    /// <summary>
+    /// Restores the records of all partitions. A topic's extent list stays in memory only while its partitions are being filled.
+    /// </summary>
     private Task FillAsync()
     {
         var records = new RecordRestore(node, steps, plan, retries);
@@ -225,17 +228,18 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         return extents;
     }
 
-    private async Task ShowAsync()
+    private async Task PublishTopicsAsync()
     {
         var image = await node.FetchImageAsync();
         foreach (var topic in Topics.Where(topic => image.FindTopic(topic.Id) is null))
             Fail(topic.Item, "it was deleted during its restore");
+        Invariant.Check(Topics.All(topic => topic.FinishedCount == topic.Saved.Partitions.Count));
         await node.ConfigureAsync(Topics.Select(topic => ConfigResource.Topic(topic.Name)), (MetadataImage.RestoreIncompleteKey, null));
         var restored = plan.Report.Items.FindAll(item => item.State == RestoreState.Pending);
         restored.ForEach(item => item.State = RestoreState.Restored);
         var names = Excerpt.OfNames(restored.ConvertAll(item => item.Name));
         if (restored.Count > 0)
-            node.Log.LogTopicRestored(names, plan.Archive.Place);
+            node.Log.LogTopicRestored(names, plan.Archive.Repository);
     }
 
     private void FailQueuesWithoutTopics()

@@ -3,8 +3,8 @@ using LogCluster.Backup.Steps;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>Repeats the actions of a restore through elections and short faults of the store. Thread-safe.</summary>
-/// <param name="stop">Ends the restore with <see cref="OperationCanceledException"/>, as does the end of this node's directorship.</param>
+/// <summary>Retries the actions of a restore through elections and short object store outages. Thread-safe.</summary>
+/// <param name="stop">Ends the restore with <see cref="OperationCanceledException"/>, as does losing the coordinator role.</param>
 /// <param name="report">Shows why an action waits.</param>
 internal sealed class Retries(BackupContext node, BackupResponse.RestoreReport report, CancellationToken stop)
 {
@@ -14,13 +14,13 @@ internal sealed class Retries(BackupContext node, BackupResponse.RestoreReport r
 
     public CancellationToken Stop => stop;
 
-    /// <summary>Throws an <see cref="InvalidDataException"/> at once, and another failure when it has lasted two minutes.</summary>
+    /// <summary>Runs an action, retrying transient failures for two minutes. <see cref="InvalidDataException"/> is not retried.</summary>
     public async Task RunAsync(Func<Task> action)
     {
         var startedAt = node.Time.GetTimestamp();
         for (var pause = FirstPause; ; pause = pause < PauseMax ? 2 * pause : pause)
         {
-            if (stop.IsCancellationRequested || !node.IsDirector)
+            if (stop.IsCancellationRequested || !node.IsCoordinator)
                 throw new OperationCanceledException();
             try
             {

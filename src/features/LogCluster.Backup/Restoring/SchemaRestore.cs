@@ -7,8 +7,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Gives the registry the schemas of the restored records, where <c>_schemas</c> does not come back as a whole. It takes the subjects of
-/// the restored topics, and those of no topic, which any record may use.
+/// Restores the schemas of the restored records when <c>_schemas</c> itself is not restored. It covers the subjects of the restored topics,
+/// and the subjects of no topic, which any record may use.
 /// </summary>
 internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 {
@@ -16,7 +16,9 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 
     private static readonly string Remedy = $"restore into an empty cluster, or without schemas: --except {RegistryCall.Topic}";
 
-    /// <summary>Null if nothing is missing. Throws <see cref="InvalidDataException"/> if the ids could not keep their meaning.</summary>
+    /// <summary>
+    /// Plans the missing schemas; null if there are none. Throws <see cref="InvalidDataException"/> if schema ids conflict.
+    /// </summary>
     public static async Task<SchemaRestore?> PlanAsync(BackupContext node, RestorePlan plan)
     {
         if (plan.Selection.Schemas is not { } topic || plan.Topics is [] || plan.Topics.Exists(one => one.Saved == topic))
@@ -49,7 +51,9 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
         return new(node, schemas);
     }
 
-    /// <summary>It compares again after each batch, so it may be repeated, and notices a registration in between.</summary>
+    /// <summary>
+    /// Writes the missing schemas. It compares again after each batch, so it is idempotent and detects concurrent registrations.
+    /// </summary>
     public async Task RunAsync(StepSender steps)
     {
         var registry = node.RequireRegistry();

@@ -3,16 +3,18 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>The topics and queues of a point that a request means. A queue comes with its topics, and a topic with its queues.</summary>
+/// <summary>
+/// The topics and queues that a request selects from a restore point. A queue includes its topics, and a topic its queues.
+/// </summary>
 internal sealed class Selection
 {
     private readonly BackupRequest _request;
 
-    public Selection(BackupRequest request, BackupPoint point)
+    public Selection(BackupRequest request, RestorePoint point)
     {
         (_request, Point, Definitions, Metadata) = (request, point, Definitions.Of(point), SavedMetadata.RecordsOf(point));
         Settings = Metadata.OfType<ConfigRecord>().ToLookup(setting => new ConfigResource(setting.ResourceType, setting.ResourceName));
@@ -20,14 +22,17 @@ internal sealed class Selection
             point.Topics.Select(topic => topic.Id).ToHashSet(),
             point.Topics.Select(topic => topic.Name).ToHashSet(StringComparer.Ordinal)
         );
-        Queues = [.. Definitions.Queues.Where(queue => ids.Contains(queue.TopicId) && TopicsOf(queue).All(names.Contains) && Means(queue))];
+        Queues =
+        [
+            .. Definitions.Queues.Where(queue => ids.Contains(queue.TopicId) && TopicsOf(queue).All(names.Contains) && Matches(queue)),
+        ];
         var needed = Queues.SelectMany(TopicsOf).ToHashSet(StringComparer.Ordinal);
         Topics = point.Topics.FindAll(topic =>
-            needed.Contains(topic.Name) || (MeansTopic(topic.Name) && !IsOfQueue(ConfigResource.Topic(topic.Name)))
+            needed.Contains(topic.Name) || (MatchesTopic(topic.Name) && !IsOfQueue(ConfigResource.Topic(topic.Name)))
         );
     }
 
-    public BackupPoint Point { get; }
+    public RestorePoint Point { get; }
 
     public Definitions Definitions { get; }
 
@@ -44,13 +49,13 @@ internal sealed class Selection
 
     public RestoreScope Scope => _request.Scope;
 
-    /// <summary>It is about a tenant or the cluster, and so also about things that belong to no topic.</summary>
+    /// <summary>Whether the scope is a tenant or the cluster, which includes resources that belong to no topic.</summary>
     public bool IsWide => Scope is RestoreScope.Tenant or RestoreScope.All;
 
-    /// <summary>The topics and queues that it would mean, but that only earlier points have.</summary>
+    /// <summary>The matching topics and queues that only earlier restore points contain.</summary>
     public IEnumerable<DeletedItem> Deleted =>
         Point.Deleted.Where(item =>
-            item.VirtualHost.Length == 0 ? MeansTopic(item.Name) : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
+            item.VirtualHost.Length == 0 ? MatchesTopic(item.Name) : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
         );
 
     public static IEnumerable<string> TopicsOf(QueueRecord queue) =>
@@ -64,17 +69,17 @@ internal sealed class Selection
     public bool IsOfQueue(ConfigResource resource) =>
         Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
 
-    private bool MeansTopic(string name) =>
+    private bool MatchesTopic(string name) =>
         Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !_request.Topics.Contains(name);
 
     private bool NamesQueue(string virtualHost, string name) =>
         name == _request.Name && (_request.VirtualHost.Length == 0 || _request.VirtualHost == virtualHost);
 
-    private bool Means(QueueRecord queue) =>
+    private bool Matches(QueueRecord queue) =>
         Scope switch
         {
             RestoreScope.Queue => NamesQueue(queue.VirtualHost, queue.Name),
-            RestoreScope.Topic => TopicsOf(queue).Any(MeansTopic) && (queue.OwnsTopic || _request.NewName.Length == 0),
-            _ => TopicsOf(queue).All(MeansTopic),
+            RestoreScope.Topic => TopicsOf(queue).Any(MatchesTopic) && (queue.OwnsTopic || _request.NewName.Length == 0),
+            _ => TopicsOf(queue).All(MatchesTopic),
         };
 }

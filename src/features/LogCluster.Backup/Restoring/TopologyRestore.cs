@@ -8,7 +8,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
 {
     private Definitions Saved => plan.Selection.Definitions;
 
-    /// <summary>The topic and the group of the queue have its id already.</summary>
+    /// <summary>Declares a restored queue, whose topic and group already carry its id.</summary>
     public async Task DeclareAsync(PlannedQueue queue)
     {
         var record = queue.Target;
@@ -18,7 +18,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             throw new InvalidDataException("a client has declared a queue of this name meanwhile");
     }
 
-    /// <summary>A queue under another name gets no bindings: it is a copy, and new messages are not meant for it.</summary>
+    /// <summary>Restores exchanges, bindings and policies. A renamed queue is a copy, so it gets no bindings.</summary>
     public async Task ConnectAsync(IEnumerable<PlannedQueue> declared)
     {
         var queues = declared.Where(queue => queue.Saved.Name == queue.Target.Name).ToList();
@@ -76,9 +76,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             );
     }
 
-    /// <summary>
-    /// A policy may limit the length or the life of any queue, so it returns only where all that it claims is being restored.
-    /// </summary>
+    /// <summary>Restores a policy unless it matches an existing queue, whose length or lifetime it could limit.</summary>
     private async Task AddAsync(PolicyRecord policy)
     {
         var topology = await Definitions.OpenTopologyAsync(node);

@@ -6,34 +6,34 @@ using LogCluster.Node.Logging;
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>
-/// The loop of rounds. It runs on each broker, and works on the director. A round begins twice within the promised lag: at once while
-/// a copy is unfinished, and after a growing pause while something fails. Thread-safe.
+/// The backup loop, which writes one restore point per round while this broker is the backup coordinator. A round starts twice per lag
+/// limit: immediately while a copy is incomplete, and with backoff after a failure. Thread-safe.
 /// </summary>
 internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
 {
     private const int FirstPauseMs = 250;
 
-    /// <summary>A sweep lists all objects, so it runs only so often within the retention.</summary>
-    private const int SweepsPerRetention = 16;
+    /// <summary>The maximum number of garbage collections per retention period. Each one lists all objects.</summary>
+    private const int CollectionsPerRetention = 16;
 
     private readonly OffsetMonitor _wakes = new(node.Time);
     private readonly SavedMetadata _metadata = new(node);
     private readonly Pacer _pacer = new(() => node.Config.BackupMaxBytesPerSecond, node.Time);
     private readonly ConcurrentQueue<string> _copyAgain = [];
-    private volatile BackupTerm? _term;
+    private volatile BackupEpoch? _epoch;
     private volatile string _problem = "";
-    private volatile string _sweepProblem = "";
-    private Task _sweep = Task.CompletedTask;
-    private long _sweptMs = long.MinValue;
+    private volatile string _collectionProblem = "";
+    private Task _collection = Task.CompletedTask;
+    private long _collectedMs = long.MinValue;
     private string _reported = "";
 
-    /// <summary>Null until this director has read the backup at the address in force.</summary>
-    public BackupTerm? Term => _term is { } term && (term.Address, term.Archive.Id) == (node.Address, node.BackupId) ? term : null;
+    /// <summary>The current epoch; null until this coordinator has read the backup at the configured address.</summary>
+    public BackupEpoch? Epoch => _epoch is { } epoch && (epoch.Address, epoch.Archive.Id) == (node.Address, node.BackupId) ? epoch : null;
 
-    /// <summary>Why the last round or the last sweep failed; empty if neither did.</summary>
-    public string Problem => _problem.Length > 0 ? _problem : _sweepProblem;
+    /// <summary>Why the last round or the last garbage collection failed; empty if neither did.</summary>
+    public string Problem => _problem.Length > 0 ? _problem : _collectionProblem;
 
-    /// <summary>Begins the next round as soon as it can.</summary>
+    /// <summary>Starts the next round as soon as possible.</summary>
     /// <param name="copyAgain">These topics are copied from their start, as after damage in the store.</param>
     public void Wake(params IEnumerable<string> copyAgain)
     {
@@ -51,7 +51,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
             var (seen, startMs) = (_wakes.Current, node.Time.MonotonicMs());
             var intervalMs = node.Config.BackupLagMs / 2;
             var pauseMs = intervalMs;
-            if (node.IsDirector && node.Address.Length > 0)
+            if (node.IsCoordinator && node.Address.Length > 0)
             {
                 var (isComplete, problem) = await TryRoundAsync();
                 pauseMs =
@@ -63,28 +63,30 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
             }
             else
             {
-                _term?.HasEnded = true;
+                _epoch?.HasEnded = true;
                 _problem = "";
             }
 
             await _wakes.WaitForAsync(seen + 1, TimeSpan.FromMilliseconds(pauseMs));
         }
 
-        await _sweep;
+        await _collection;
     }
 
     private async Task<(bool IsComplete, string Problem)> TryRoundAsync()
     {
         try
         {
-            var term =
-                Term is { } known && known.IsUnbroken(node) && await known.CanGoOnAsync()
+            var epoch =
+                Epoch is { } known && known.IsCurrent(node) && await known.CanContinueAsync()
                     ? known
-                    : _term = await BackupTerm.BeginAsync(node, _term);
-            var point = await WritePointAsync(term);
+                    : _epoch = await BackupEpoch.BeginAsync(node, _epoch);
+            var point = await WritePointAsync(epoch);
             _problem = "";
+            // Both of the following steps delete data, so the restore point must be in the repository.
+            Invariant.Check(ReferenceEquals(epoch.Newest, point) && !epoch.HasEnded);
             await ReleaseAsync(point);
-            SweepIfDue(term, point);
+            CollectGarbageIfDue(epoch, point);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");
         }
         catch (Exception e) when (BackupContext.IsExpected(e))
@@ -93,31 +95,31 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         }
     }
 
-    private async Task<BackupPoint> WritePointAsync(BackupTerm term)
+    private async Task<RestorePoint> WritePointAsync(BackupEpoch epoch)
     {
-        var (round, startedAt, again) = (term.NextRound(), node.Time.GetTimestamp(), _copyAgain.ToList());
-        var former = new BackupPoint
+        var (round, startedAt, again) = (epoch.NextRound(), node.Time.GetTimestamp(), _copyAgain.ToList());
+        var previous = new RestorePoint
         {
-            CompleteMs = term.Newest.CompleteMs,
-            Topics = term.Newest.Topics.ConvertAll(topic =>
+            CompleteMs = epoch.Newest.CompleteMs,
+            Topics = epoch.Newest.Topics.ConvertAll(topic =>
                 again.Contains(topic.Name) ? new() { Id = topic.Id, TimeMs = topic.TimeMs } : topic
             ),
         };
-        var (point, image) = await new ClusterCut(node, steps, former).TakeAsync();
+        var (point, image) = await new ClusterSnapshot(node, steps, previous).TakeAsync();
         _metadata.AddTo(point, image);
-        await new RecordCopy(node, steps, term, round, _pacer).RunAsync(point, image);
+        await new PackScheduler(node, steps, epoch, round, _pacer).RunAsync(point, image);
         // A topic that was deleted during its copy would leave the point incomplete for nothing.
         point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
-        if (!node.IsDirector || !term.IsUnbroken(node))
+        if (!node.IsCoordinator || !epoch.IsCurrent(node))
             throw new IOException("another broker has taken over");
-        await term.WriteAsync(round, point);
+        await epoch.WriteAsync(round, point);
         again.ForEach(done => _copyAgain.TryDequeue(out _));
-        node.Log.LogBackupPointWritten(point.Topics.Count, term.Archive.Place, new Duration(node.Time.GetElapsedTime(startedAt)));
+        node.Log.LogBackupPointWritten(point.Topics.Count, epoch.Archive.Repository, new Duration(node.Time.GetElapsedTime(startedAt)));
         return point;
     }
 
-    /// <summary>A broker that misses this keeps its records until the next point.</summary>
-    private Task ReleaseAsync(BackupPoint point)
+    /// <summary>Allows all brokers to remove the copied records. An unreachable broker retains them until the next round.</summary>
+    private Task ReleaseAsync(RestorePoint point)
     {
         var logs =
             from topic in point.Topics
@@ -142,8 +144,10 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         });
     }
 
-    /// <summary>The last whole copy of a topic stays however old it is, and so does a point that a restore may be reading.</summary>
-    private void SweepIfDue(BackupTerm term, BackupPoint point)
+    /// <summary>
+    /// Starts garbage collection if it is due and no restore is incomplete. The last complete copy of each topic is always retained.
+    /// </summary>
+    private void CollectGarbageIfDue(BackupEpoch epoch, RestorePoint point)
     {
         var (retentionMs, image) = (node.Config.BackupRetentionMs, node.Image);
         var keptFromMs = point
@@ -153,29 +157,31 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
             .Append(point.TimeMs - retentionMs)
             .Min();
         var isDue =
-            _sweep.IsCompleted && term.OldestMs < keptFromMs && _sweptMs <= node.Time.MonotonicMs() - (retentionMs / SweepsPerRetention);
+            _collection.IsCompleted
+            && epoch.OldestMs < keptFromMs
+            && _collectedMs <= node.Time.MonotonicMs() - (retentionMs / CollectionsPerRetention);
         if (!isDue || image.Topics.Keys.Any(image.IsRestoring))
             return;
-        _sweptMs = node.Time.MonotonicMs();
-        _sweep = node.Runtime.Loops.RunAsync("sweep of the backup", () => SweepAsync(term, keptFromMs));
+        _collectedMs = node.Time.MonotonicMs();
+        _collection = node.Runtime.Loops.RunAsync("backup garbage collection", () => CollectGarbageAsync(epoch, keptFromMs));
     }
 
-    private async Task SweepAsync(BackupTerm term, long keptFromMs)
+    private async Task CollectGarbageAsync(BackupEpoch epoch, long keptFromMs)
     {
         try
         {
-            term.OldestMs = (await new GarbageCollector(term.Archive).RunAsync(keptFromMs))?.TimeMs ?? -1;
-            _sweepProblem = "";
+            epoch.OldestMs = (await new GarbageCollector(epoch.Archive).RunAsync(keptFromMs))?.TimeMs ?? -1;
+            _collectionProblem = "";
         }
         catch (Exception e) when (BackupContext.IsExpected(e))
         {
-            _sweepProblem = $"old points cannot be deleted: {e.Message}";
+            _collectionProblem = $"old points cannot be deleted: {e.Message}";
         }
     }
 
     private void Report(string problem)
     {
-        if (problem.Length > 0 && problem != _reported && node.IsDirector)
+        if (problem.Length > 0 && problem != _reported && node.IsCoordinator)
             node.Log.LogBackupFailed(problem);
         _reported = problem;
     }

@@ -3,18 +3,18 @@ using LogCluster.Metadata.Controllers;
 
 namespace LogCluster.Backup.Rounds;
 
-/// <summary>Says how old the backup is, for the cluster and for each topic. Thread-safe.</summary>
-internal sealed class BackupStatus(BackupContext node, BackupCoordinator director)
+/// <summary>Reports the age of the backup, for the cluster and for each topic. Thread-safe.</summary>
+internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordinator)
 {
-    /// <summary>When this broker became the director, or the backup got its address, on the wall clock.</summary>
+    /// <summary>When this broker became the coordinator, or the backup got its address, on the wall clock.</summary>
     public long SinceMs { get; set; } = node.Runtime.WallClockMs;
 
-    /// <summary>The age of the last complete point. Without one, it is the time for which the cluster has tried.</summary>
+    /// <summary>The age of the last complete restore point. Without one, it is the time for which the cluster has tried.</summary>
     public long AgeMs =>
         Math.Max(
             0,
             node.Runtime.WallClockMs
-                - director.Term switch
+                - coordinator.Epoch switch
                 {
                     { Newest.CompleteMs: >= 0 and var completeMs } => completeMs,
                     { OldestMs: >= 0 and var oldestMs } => oldestMs,
@@ -22,10 +22,11 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator directo
                 }
         );
 
+    /// <summary>Returns the backup status for an operator.</summary>
     /// <param name="isVisible">Whether the caller may know a topic.</param>
     public BackupResponse.BackupStatus Describe(Func<string, bool> isVisible)
     {
-        var (config, image, term) = (node.Config, node.Image, director.Term);
+        var (config, image, epoch) = (node.Config, node.Image, coordinator.Epoch);
         var restored = image
             .Topics.Keys.Where(name => image.RestoreSourceOf(name) is not null && isVisible(name))
             .ToLookup(image.IsRestoring);
@@ -37,15 +38,15 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator directo
             LagMs = config.BackupLagMs,
             RetentionMs = config.BackupRetentionMs,
             WallClockMs = node.Runtime.WallClockMs,
-            CompleteMs = term?.Newest.CompleteMs ?? -1,
-            OldestMs = term?.OldestMs ?? -1,
+            CompleteMs = epoch?.Newest.CompleteMs ?? -1,
+            OldestMs = epoch?.OldestMs ?? -1,
             IsLate = isOn && AgeMs > config.BackupLagMs,
             LacksCredentials = isOn && image.Credentials.Users.Count > 0 && config.BackupKey is not { Length: > 0 },
-            Problem = isOn ? director.Problem : "",
+            Problem = isOn ? coordinator.Problem : "",
             Topics = isOn
                 ?
                 [
-                    .. TopicsOf(term?.Newest ?? new(), image)
+                    .. TopicsOf(epoch?.Newest ?? new(), image)
                         .Where(topic => isVisible(topic.Name))
                         .OrderBy(topic => topic.Name, StringComparer.Ordinal),
                 ]
@@ -55,7 +56,7 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator directo
         };
     }
 
-    private static List<BackupResponse.TopicStatus> TopicsOf(BackupPoint point, MetadataImage image)
+    private static List<BackupResponse.TopicStatus> TopicsOf(RestorePoint point, MetadataImage image)
     {
         List<BackupResponse.TopicStatus> topics =
         [

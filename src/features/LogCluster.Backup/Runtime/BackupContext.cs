@@ -32,13 +32,13 @@ public sealed class BackupContext
     public required ExchangeServices Exchanges { get; init; }
     public required CoordinatorTopic OffsetsTopic { get; init; }
     public required CoordinatorTopic ShareStateTopic { get; init; }
-    public required OpenRepositories Places { get; init; }
-    public required BackupFailpoints Rules { get; init; }
+    public required RepositoryCache Repositories { get; init; }
+    public required BackupFailpoints Failpoints { get; init; }
 
-    /// <summary>Builds the queue service if this node has none yet.</summary>
+    /// <summary>Returns the queue service, and builds it on first use.</summary>
     public required Func<QueueNode> RequireQueueService { get; init; }
 
-    /// <summary>Builds the registry if this node has none yet. It can read the topic of another registry too.</summary>
+    /// <summary>Returns the schema registry, and builds it on first use. It can also read the topic of an external registry.</summary>
     public required Func<RegistryService> RequireRegistry { get; init; }
 
     /// <summary>Cancelled when the node stops.</summary>
@@ -48,7 +48,7 @@ public sealed class BackupContext
 
     internal NodeConfig Config => Live.Current;
 
-    /// <summary>The place of the backup; empty while it is off.</summary>
+    /// <summary>The repository address; empty while the backup is disabled.</summary>
     internal string Address => Config.BackupUrl ?? "";
 
     internal TimeProvider Time => Runtime.Time;
@@ -57,9 +57,12 @@ public sealed class BackupContext
 
     internal IEnumerable<NodeId> LiveBrokers => Image.Brokers.Values.Where(broker => !broker.IsFenced).Select(broker => broker.Id);
 
-    internal bool IsDirector => !Stopping.IsCancellationRequested && LiveBrokers.FirstOrDefault(NodeId.None) == Self;
+    internal bool IsCoordinator => !Stopping.IsCancellationRequested && LiveBrokers.FirstOrDefault(NodeId.None) == Self;
 
-    /// <summary>Empty before the first round. A value in a file does not count, because another cluster may get the same file.</summary>
+    /// <summary>
+    /// The id of this cluster's backup; empty before the first round. A value from a configuration file is ignored, because another cluster
+    /// may use the same file.
+    /// </summary>
     internal string BackupId =>
         Config.BackupId is { } id && Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MetadataImageRecords.BackupIdKey) ? id : "";
 
@@ -69,11 +72,11 @@ public sealed class BackupContext
             return Uuid.Random(Runtime.Random);
     }
 
-    /// <summary>True for the failures that a fault of the cluster or of the store explains.</summary>
+    /// <summary>Returns whether an exception is a cluster or object store failure, and not a bug.</summary>
     internal static bool IsExpected(Exception failure) =>
         failure.IsControllerFault() || failure is InvalidDataException or ObjectDisposedException;
 
-    /// <summary>The metadata with all that the controller has committed before this call. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns metadata that includes everything committed before this call. Throws <see cref="IOException"/>.</summary>
     internal async Task<MetadataImage> FetchImageAsync() => await WaitForImageAsync((await Controller.DescribeQuorumAsync()).HighWatermark);
 
     internal async Task<MetadataImage> WaitForImageAsync(long offset)
@@ -112,7 +115,7 @@ public sealed class BackupContext
     }
 
     /// <summary>
-    /// Throws <see cref="IOException"/> for an error that may pass, and <see cref="InvalidDataException"/> for any other.
+    /// Converts an error code to <see cref="IOException"/> if it is retriable, otherwise to <see cref="InvalidDataException"/>.
     /// </summary>
     internal static void Check(ErrorCode error, string? message = null)
     {

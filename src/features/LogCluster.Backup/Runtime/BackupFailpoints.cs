@@ -1,16 +1,28 @@
 namespace LogCluster.Backup.Runtime;
 
-/// <summary>The rules behind the promises of a backup. Only the simulator replaces them, to prove that its checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs and delays into backups. Only tests change them, to prove that the checks detect the bugs.
+/// </summary>
 public sealed record BackupFailpoints
 {
     public static readonly BackupFailpoints Right = new();
 
-    /// <summary>Progress that is read after the marks may be ahead of the records that it has led to.</summary>
+    /// <summary>
+    /// Reads consumer progress before marking log ends. Otherwise an offset may be ahead of the records that it produced.
+    /// </summary>
     public bool ReadsProgressFirst { get; init; } = true;
 
-    /// <summary>A commit is acknowledged before its markers are written, and a restore aborts what has no marker.</summary>
+    /// <summary>Waits for the markers of acknowledged commits. Otherwise a restore aborts those transactions.</summary>
     public bool WaitsForMarkers { get; init; } = true;
 
-    /// <summary>A restored transaction has no coordinator, so it would hold back read_committed for good.</summary>
+    /// <summary>Aborts restored open transactions. They have no coordinator, and would block read_committed consumers forever.</summary>
     public bool AbortsOpenTransactions { get; init; } = true;
+
+    /// <summary>
+    /// Rewinds a restored exchange to its state offset. Its last state has old topic ids, and may be ahead of its targets.
+    /// </summary>
+    public bool RewindsExchanges { get; init; } = true;
+
+    /// <summary>Runs after the end of a log is marked, so that a test can delay the marks of the remaining logs.</summary>
+    public Func<TopicPartition, Task> AfterEndMark { get; init; } = _ => Task.CompletedTask;
 }

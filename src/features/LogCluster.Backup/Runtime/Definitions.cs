@@ -4,7 +4,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Runtime;
 
-/// <summary>The exchanges, durable queues, bindings and policies of AMQP, in a cluster or in a point.</summary>
+/// <summary>The exchanges, durable queues, bindings and policies of AMQP, in a cluster or in a restore point.</summary>
 internal sealed class Definitions(List<IMessage> all)
 {
     public IEnumerable<QueueRecord> Queues => all.OfType<QueueRecord>();
@@ -15,11 +15,11 @@ internal sealed class Definitions(List<IMessage> all)
 
     public IEnumerable<PolicyRecord> Policies => all.OfType<PolicyRecord>();
 
-    /// <summary>Decodes copies, which the caller may change.</summary>
-    public static Definitions Of(BackupPoint point) =>
+    /// <summary>Decodes the definitions of a restore point. The caller may change them.</summary>
+    public static Definitions Of(RestorePoint point) =>
         new([.. point.Definitions.Select(value => MessageKinds.Decode((sbyte)value.Span[0], value.Span[1..])).OfType<IMessage>()]);
 
-    /// <summary>All that clients have been confirmed so far. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads all definitions that the cluster has confirmed to clients. Throws <see cref="IOException"/>.</summary>
     public static async Task<Definitions> ReadAsync(BackupContext node)
     {
         if (await FindTopologyAsync(node) is not { } topology)
@@ -38,7 +38,7 @@ internal sealed class Definitions(List<IMessage> all)
     public static async Task<TopologyCache?> FindTopologyAsync(BackupContext node) =>
         node.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
 
-    /// <summary>This node's copy of the topology, which is up to date. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns this node's topology cache once it is up to date. Throws <see cref="IOException"/>.</summary>
     public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
         (await node.RequireQueueService().OpenFrontendAsync())?.Topology is { HasLease: true } topology
             ? topology

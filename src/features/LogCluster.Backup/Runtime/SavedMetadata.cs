@@ -6,23 +6,23 @@ using LogCluster.Security;
 namespace LogCluster.Backup.Runtime;
 
 /// <summary>
-/// Puts settings, ACLs, quotas and users into a point, and reads them from one. An instance belongs to the loop of rounds.
+/// Saves settings, ACLs, quotas and users in a restore point, and reads them back. Only the backup loop uses an instance.
 /// </summary>
 internal sealed class SavedMetadata(BackupContext node)
 {
-    /// <summary>Deriving a key is slow on purpose, and users seldom change.</summary>
+    /// <summary>The last encrypted credentials, cached because key derivation is slow.</summary>
     private (object? Users, string? Key, byte[] Box) _sealed = (null, null, []);
 
-    public static List<IMetadataRecord> RecordsOf(BackupPoint point) => point.Metadata.ConvertAll(MetadataRecordCodec.Read);
+    public static List<IMetadataRecord> RecordsOf(RestorePoint point) => point.Metadata.ConvertAll(MetadataRecordCodec.Read);
 
-    /// <summary>The records of the users; null if the key is wrong.</summary>
-    public static List<IMetadataRecord>? CredentialsOf(BackupPoint point, string key) =>
-        SecretBox.Open(point.Credentials.Span, key) is { } plain ? RecordsOf(VersionPrefix.DecodeRecord<BackupPoint>(plain, out _)) : null;
+    /// <summary>Decrypts the credential records of a restore point; null if the key is wrong.</summary>
+    public static List<IMetadataRecord>? CredentialsOf(RestorePoint point, string key) =>
+        SecretBox.Open(point.Credentials.Span, key) is { } plain ? RecordsOf(VersionPrefix.DecodeRecord<RestorePoint>(plain, out _)) : null;
 
     public static List<ReadOnlyMemory<byte>> Encode(IEnumerable<IMetadataRecord> records) =>
         [.. records.Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record))];
 
-    public void AddTo(BackupPoint point, MetadataImage image)
+    public void AddTo(RestorePoint point, MetadataImage image)
     {
         point.NextProducerId = image.NextProducerId;
         point.Metadata = Encode(MetadataImageRecords.Of(image).Where(IsSaved));
@@ -31,14 +31,16 @@ internal sealed class SavedMetadata(BackupContext node)
             return;
         if (!ReferenceEquals(_sealed.Users, image.Credentials.Users) || _sealed.Key != key)
         {
-            var users = new BackupPoint { Metadata = Encode(image.Credentials.Records().OfType<UserScramCredentialRecord>()) };
+            var users = new RestorePoint { Metadata = Encode(image.Credentials.Records().OfType<UserScramCredentialRecord>()) };
             _sealed = (image.Credentials.Users, key, SecretBox.Seal(VersionPrefix.Encode(users), key, salt: node.NewId()));
         }
 
         point.Credentials = _sealed.Box;
     }
 
-    /// <summary>A key of the brokers that the table lacks is one of a plug-in, and may be a password.</summary>
+    /// <summary>
+    /// Returns whether a record belongs in a backup. Unknown broker settings do not, because they may be plugin passwords.
+    /// </summary>
     private static bool IsSaved(IMetadataRecord record) =>
         record switch
         {

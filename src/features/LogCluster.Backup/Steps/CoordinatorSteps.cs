@@ -3,15 +3,15 @@ using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Metadata.Controllers;
 using LogCluster.StateMachines;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
 
-/// <summary>Reads the state of this broker's coordinators into an excerpt, and writes a restored one. Thread-safe.</summary>
+/// <summary>Reads and restores the state of this broker's group, share and transaction coordinators. Thread-safe.</summary>
 internal sealed class CoordinatorSteps(BackupContext node)
 {
     private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(5);
-    private static readonly TimeSpan MarkerTimeMax = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
     public async Task<SavedOffsetList> ReadPositionsAsync(int shard)
@@ -58,14 +58,12 @@ internal sealed class CoordinatorSteps(BackupContext node)
         return response;
     }
 
-    /// <summary>
-    /// Waits for the markers of the transactions that are committing now. Returns the topics that still lack one.
-    /// </summary>
+    /// <summary>Waits for the markers of the transactions that are committing now. Returns the topics that still lack one.</summary>
     public async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard)
     {
         var startedAt = node.Time.GetTimestamp();
         var missing = await ListAsync();
-        while (missing.Count > 0 && node.Time.GetElapsedTime(startedAt) < MarkerTimeMax)
+        while (missing.Count > 0 && node.Time.GetElapsedTime(startedAt) < MarkerTimeout)
         {
             await Task.Delay(MarkerPause, node.Time, CancellationToken.None);
             missing = [.. missing.Intersect(await ListAsync())];
@@ -82,7 +80,9 @@ internal sealed class CoordinatorSteps(BackupContext node)
             await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(InternalTopic.Transactions, shard);
     }
 
-    /// <summary>All are of one group. A late step must not move a group back that has begun to read.</summary>
+    /// <summary>
+    /// Restores the committed offsets of one group. It skips visible topics, so a delayed request cannot rewind an active group.
+    /// </summary>
     public async Task WritePositionsAsync(List<SavedPosition> positions)
     {
         var hidden = positions
@@ -102,7 +102,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
         BackupContext.Check(await node.Queues.Coordinator.RestoreAsync(new(share.Group, new(share.TopicId, share.Partition)), state));
     }
 
-    /// <summary>A group with members finds its states by itself, and one of another type stays as it is.</summary>
+    /// <summary>Creates the share group for restored states. A group that has members or another type is not changed.</summary>
     public async Task CreateShareGroupAsync(List<SavedShare> shares)
     {
         var partitions = shares.ToDictionary(share => new TopicIdPartition(share.TopicId, share.Partition), _ => ShareState.NoOffset);
@@ -126,8 +126,8 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>
-    /// Keeps what is true of the restored log. Dead letters under way are sent again, because their targets have other ids. Without
-    /// delivery marks each open message counts as redelivered: it may have been delivered after the point.
+    /// Adapts saved queue notes to the restored log. In-flight dead letters are resent, because their targets have new ids. Every
+    /// unacknowledged message counts as redelivered, because it may have been delivered after the restore point.
     /// </summary>
     private static QueueNotes Translate(QueueNotes saved)
     {

@@ -1,16 +1,16 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Notes in an excerpt how far the logs of this leader reach, and tells replicas what the backup still needs. Thread-safe.
+/// Records the offsets of this leader's logs for a restore point, and holds back retention until they are copied. Thread-safe.
 /// </summary>
 internal sealed class LogMarks(BackupContext node)
 {
-    /// <summary>A log is not copied again for less garbage than this.</summary>
+    /// <summary>The minimum amount of obsolete data that justifies copying a log again.</summary>
     private static int GarbageBytesMin => Knob.Of(16 << 20);
 
     /// <summary>Whether the log still has the record that was its last one at the mark (KIP-101).</summary>
@@ -22,15 +22,15 @@ internal sealed class LogMarks(BackupContext node)
         );
 
     /// <summary>
-    /// Whether the log may have lost a tombstone or a marker from this offset on since the mark, whose records the backup has already.
-    /// Each compaction raises the compacted offset, and each replica compacts by itself.
+    /// Whether the log may have lost a tombstone or a marker from this offset on since the mark, whose records the backup has already. Each
+    /// compaction raises the compacted offset, and each replica compacts by itself.
     /// </summary>
     public static bool IsCompactedSince(SavedPartition saved, Partition replica, long offset) =>
         replica.Log.CompactedOffset is { } compacted
         && compacted > offset
         && (compacted, replica.Leadership.Epoch.Value) != (saved.CompactedOffset, saved.LeaderEpoch);
 
-    /// <summary>The first mark of a round. It also decides from where each log is copied, and keeps those records.</summary>
+    /// <summary>Records the state offset of each log, selects the offset to copy from, and protects those records from retention.</summary>
     public Task<MarkLogsResponse> MarkStatesAsync(MarkLogsRequest request) => ForEachAsync(request, async (led, saved) =>
         {
             // The state of an exchange needs no record below an earlier log start offset.
@@ -47,10 +47,14 @@ internal sealed class LogMarks(BackupContext node)
             led.BackedUpOffset = Math.Min(led.BackedUpOffset, saved.CopiedOffset);
         });
 
-    public Task<MarkLogsResponse> MarkEndsAsync(MarkLogsRequest request) =>
-        ForEachAsync(request, async (led, saved) => SetEnd(saved, led.Log, await FindHighWatermarkAsync(led)));
+    /// <summary>Records the high watermark of each log as the end offset of the restore point.</summary>
+    public Task<MarkLogsResponse> MarkEndsAsync(MarkLogsRequest request) => ForEachAsync(request, async (led, saved) =>
+        {
+            SetEnd(saved, led.Log, await FindHighWatermarkAsync(led));
+            await node.Failpoints.AfterEndMark(led.TopicPartition);
+        });
 
-    /// <summary>A point is written, so the replicas on this broker may remove what it has.</summary>
+    /// <summary>Allows the replicas on this broker to remove the records that a written restore point contains.</summary>
     public Task ReleaseAsync(ReleaseLogsRequest request)
     {
         foreach (var log in request.Logs)
@@ -62,7 +66,7 @@ internal sealed class LogMarks(BackupContext node)
         return Task.CompletedTask;
     }
 
-    /// <summary>A backup that is stuck must not fill a disk. Returns whether one is short of space.</summary>
+    /// <summary>Releases all logs on nearly full disks, so a stuck backup cannot fill them. Returns whether there is such a disk.</summary>
     public bool ReleaseFullDisks()
     {
         var full = node.Partitions.Directories.Online.Where(directory => directory.IsShortOfSpace).ToList();
@@ -93,7 +97,7 @@ internal sealed class LogMarks(BackupContext node)
     private static long SizeOf(PartitionLog log) =>
         log.RemoteStatus is { } tier ? Math.Max(log.SizeBytes, tier.RemoteBytes + tier.UncopiedBytes) : log.SizeBytes;
 
-    /// <summary>The log is another than the copied one, or the copy is mostly garbage.</summary>
+    /// <summary>Returns whether the log has diverged from its copy, or the copy is mostly obsolete.</summary>
     private static bool MustCopyAgain(SavedPartition saved, PartitionLog log) =>
         !HasEndOf(saved, log)
         || HasOtherLastBatch(saved, log)
@@ -104,7 +108,9 @@ internal sealed class LogMarks(BackupContext node)
             && log.LogStartOffset <= saved.StartOffset
         );
 
-    /// <summary>A cluster that was set back to copies of its disks uses the same leader epochs again.</summary>
+    /// <summary>
+    /// Detects divergence by the checksum of the last copied batch. A cluster restored from disk copies reuses leader epochs.
+    /// </summary>
     private static bool HasOtherLastBatch(SavedPartition saved, PartitionLog log)
     {
         var unchangedFrom = Math.Max(Math.Max(saved.StartOffset, log.LocalStartOffset), log.CompactedOffset ?? 0);
@@ -118,7 +124,7 @@ internal sealed class LogMarks(BackupContext node)
         (await led.Reading.FindOffsetAsync(OffsetQuery.Latest, readCommitted: false, forReplica: false)).Found?.Offset
         ?? throw new IOException($"the new leader of {led.TopicPartition} waits for its replicas");
 
-    /// <summary>A partition that fails costs only its topic.</summary>
+    /// <summary>Marks each requested partition. A failure affects only its topic.</summary>
     private async Task<MarkLogsResponse> ForEachAsync(MarkLogsRequest request, Func<Partition, SavedPartition, Task> mark)
     {
         var response = new MarkLogsResponse();

@@ -4,7 +4,7 @@ using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 using LogCluster.Storage.Segments;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
 
@@ -36,7 +36,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
         }
 
         if (writer._length > 0)
-            await new BackupArchive(node.Places.At(request.Address), request.BackupId).WritePackAsync(
+            await new BackupArchive(node.Repositories.At(request.Address), request.BackupId).WritePackAsync(
                 request.TopicId,
                 request.Pack,
                 writer._buffer.Memory[..writer._length]
@@ -69,13 +69,15 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
 
         CheckUnchanged(replica, saved, extent.FromOffset);
         (extent.EndOffset, extent.LengthBytes) = (saved.CopiedOffset, _length - extent.Position);
+        Invariant.Check(extent.EndOffset > extent.FromOffset || extent.LengthBytes == 0);
         extent.Checksum = (int)Crc32C.Compute(_buffer.Span[extent.Position.._length]);
         saved.AddedBytes += extent.LengthBytes;
         return extent;
     }
 
     /// <summary>
-    /// Any replica will do that has the marked records. Compaction passes the mark only on a disk that is short of space.
+    /// Throws <see cref="IOException"/> if the replica was truncated or compacted since the mark. Compaction passes the mark only on a
+    /// nearly full disk.
     /// </summary>
     private static void CheckUnchanged(Partition replica, SavedPartition saved, long fromOffset)
     {
@@ -85,7 +87,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
             throw new IOException($"{replica.TopicPartition} was compacted during its copy");
     }
 
-    /// <summary>Null if the log ends with a gap, as Kafka's compaction may leave it.</summary>
+    /// <summary>Reads the next batches to copy; null if the log ends with a gap, which Kafka's compaction can leave.</summary>
     private async Task<LogSlice?> ReadAsync(Partition replica, SavedPartition saved)
     {
         var startedAt = node.Time.GetTimestamp();
@@ -110,7 +112,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
             if (
                 !read.IsPending
                 || node.Stopping.IsCancellationRequested
-                || node.Time.GetElapsedTime(startedAt) > BackupRepository.CallTimeMax
+                || node.Time.GetElapsedTime(startedAt) > BackupRepository.RequestTimeout
             )
                 throw new IOException($"{replica.TopicPartition} cannot be read at offset {saved.CopiedOffset}");
             if (read.Loading is { } loading)

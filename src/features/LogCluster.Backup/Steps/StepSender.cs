@@ -6,13 +6,14 @@ using LogCluster.Node.Rpc;
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Has brokers take steps for the director. A step that may succeed later throws <see cref="IOException"/>, and any other
-/// <see cref="InvalidDataException"/>. Each running step has a connection of its own, because responses keep their order. Thread-safe.
+/// Sends the backup coordinator's steps to brokers. Throws <see cref="IOException"/> for a transient failure, and
+/// <see cref="InvalidDataException"/> for a permanent one. Each running step has its own connection, because responses are ordered.
+/// Thread-safe.
 /// </summary>
 /// <param name="openRouter">Gets the timeout. The node closes its routers.</param>
 internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSpan, LeaderRouter> openRouter)
 {
-    /// <summary>So many transfers of one broker hide the latency of a bucket.</summary>
+    /// <summary>The number of concurrent steps per broker, which hides object store latency.</summary>
     public const int StepsAtOnce = 4;
 
     private readonly List<(NodeId Broker, LeaderRouter Router)> _idle = [];
@@ -47,7 +48,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
     {
-        if (!node.IsDirector)
+        if (!node.IsCoordinator)
             throw new IOException("another broker has taken over");
         var result = await (broker == node.Self ? local.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request));
         if (result.IsSuccess)

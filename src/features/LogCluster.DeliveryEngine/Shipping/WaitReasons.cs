@@ -3,7 +3,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Shipping;
 
-/// <summary>The wait reasons that have a code. Until an upgrade from 0.10.0 is finalized, tools also recognize them by their text.</summary>
+/// <summary>The wait reasons that have a code. Until an upgrade from 0.10.0 is finalized, tools also match their text.</summary>
 public static class WaitReasons
 {
     public static WaitReason Unroutable { get; } =

@@ -1,5 +1,5 @@
 using LogCluster.Core;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Protocol.Rpc;
 
@@ -311,7 +311,7 @@ internal static class LegacyFields
 
 /// <summary>
 /// The part of <see cref="LegacyFields"/> for backup steps. In 0.10.0 they all share one message, and a partly filled
-/// <see cref="BackupPoint"/> is both argument and result.
+/// <see cref="RestorePoint"/> is both argument and result.
 /// </summary>
 file static class LegacyBackupSteps
 {
@@ -370,7 +370,7 @@ file static class LegacyBackupSteps
 
     public static (IMessage? Request, long MetadataOffset) ReadRequest(RpcId id, ReadOnlyMemory<byte> bytes)
     {
-        if (VersionPrefix.Decode<BackupStep>(bytes) is not { } step || VersionPrefix.Decode<BackupPoint>(step.Excerpt) is not { } point)
+        if (VersionPrefix.Decode<BackupStep>(bytes) is not { } step || VersionPrefix.Decode<RestorePoint>(step.Excerpt) is not { } point)
             return default;
         IMessage? request = id switch
         {
@@ -443,7 +443,7 @@ file static class LegacyBackupSteps
         var result = VersionPrefix.Decode<BackupStepResult>(bytes);
         if (result is { Problem.Length: > 0 })
             return new Fault(result.IsDamage ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError, result.Problem);
-        if (result is null || VersionPrefix.Decode<BackupPoint>(result.Excerpt) is not { } point)
+        if (result is null || VersionPrefix.Decode<RestorePoint>(result.Excerpt) is not { } point)
             return RpcClient.Unsupported;
         IMessage response = id switch
         {
@@ -474,7 +474,7 @@ file static class LegacyBackupSteps
     }
 
     /// <summary>Returns the partly filled restore point for a request or a response.</summary>
-    private static BackupPoint PointOf(IMessage message) =>
+    private static RestorePoint PointOf(IMessage message) =>
         message switch
         {
             SavedOffsetList offsets => new() { Positions = offsets.Positions },

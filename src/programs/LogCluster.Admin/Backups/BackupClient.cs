@@ -5,7 +5,7 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Admin.Backups;
 
 /// <summary>
-/// Backups and restores (decision 0027). The brokers do the work; this finds their director and follows it. A description needs DESCRIBE
+/// Backups and restores (decision 0027). The brokers do the work; this finds their coordinator and follows it. A description needs DESCRIBE
 /// on the cluster, and all else ALTER. Throws <see cref="AdminException"/>, also on Apache Kafka.
 /// </summary>
 public sealed class BackupClient(Cluster cluster)
@@ -29,7 +29,7 @@ public sealed class BackupClient(Cluster cluster)
         return status;
     }
 
-    /// <summary>Makes a call, and repeats it through a change of the director. Each call may be repeated without harm.</summary>
+    /// <summary>Makes a call, and repeats it through a change of the coordinator. Each call may be repeated without harm.</summary>
     public async Task<BackupResponse> CallAsync(BackupAction action, BackupRequest? request = null)
     {
         var call = RpcCalls.Of(action)!;
@@ -70,7 +70,7 @@ public sealed class BackupClient(Cluster cluster)
         return status;
     }
 
-    /// <summary>Runs a restore to its end, and has a new director go on with it. A cancellation ends only the wait.</summary>
+    /// <summary>Runs a restore to its end, and has a new coordinator go on with it. A cancellation ends only the wait.</summary>
     /// <param name="request">It gets the backup and the time of the preview, so the same point is restored.</param>
     public async Task<BackupResponse.RestoreReport> RestoreAsync(
         BackupRequest request,

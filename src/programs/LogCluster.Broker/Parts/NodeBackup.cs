@@ -25,15 +25,15 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     /// <summary>The node runs on the thread pool, and not in the simulator or on the scheduler of a test.</summary>
     private bool _usesPool;
 
-    public BackupFailpoints Rules => node.Probe.Backup;
+    public BackupFailpoints Failpoints => node.Probe.Backup;
 
     /// <summary>The services of the broker exist now.</summary>
-    public void Open(Func<OpenRepositories, CancellationToken, BackupContext> createContext, Authorizer authorizer)
+    public void Open(Func<RepositoryCache, CancellationToken, BackupContext> createContext, Authorizer authorizer)
     {
         _usesPool = SynchronizationContext.Current is null;
         _service = new(() =>
             new(
-                createContext(Own(new OpenRepositories(connect, node.Runtime.Time, _stop.Token)), _stop.Token),
+                createContext(Own(new RepositoryCache(connect, node.Runtime.Time, _stop.Token)), _stop.Token),
                 authorizer,
                 _table!,
                 OpenRouter

@@ -71,26 +71,26 @@ internal static class BackupVerifyCommand
         }
     }
 
-    private static async Task<BackupArchive> FindAsync(BackupRepository place, string? id)
+    private static async Task<BackupArchive> FindAsync(BackupRepository repository, string? id)
     {
-        var found = (await place.FindBackupsAsync()).FindAll(one => id is null || one.Archive.Id == id);
+        var found = (await repository.FindBackupsAsync()).FindAll(one => id is null || one.Archive.Id == id);
         var listed = string.Join(", ", found.Select(one => $"{one.Archive.Id} (until {TimeText.ToIso(one.Newest.TimeMs)})"));
         return found is [var only]
             ? only.Archive
             : throw new LogctlException(
                 found.Count == 0
-                    ? $"{place} has no {$"backup {id}".TrimEnd()}."
-                    : $"{place} has several backups. Choose one with --backup: {listed}"
+                    ? $"{repository} has no {$"backup {id}".TrimEnd()}."
+                    : $"{repository} has several backups. Choose one with --backup: {listed}"
             );
     }
 
-    private static async Task CheckTopicsAsync(CommandContext context, BackupArchive archive, BackupPoint point, List<string> faults)
+    private static async Task CheckTopicsAsync(CommandContext context, BackupArchive archive, RestorePoint point, List<string> faults)
     {
         using var rows = context.Rows("topic", "partitions", "records", "bytes|size", "result");
         using var progress = Progress.Start("topics", point.Topics.Count);
         foreach (var topic in point.Topics)
         {
-            var check = await TopicCheck.RunAsync(archive, topic);
+            var check = await TopicVerification.RunAsync(archive, topic);
             faults.AddRange(check.Damage.Select(damage => $"for {topic.Name}, {damage}"));
             if (topic.TimeMs != point.TimeMs)
                 faults.Add(
@@ -113,7 +113,7 @@ internal static class BackupVerifyCommand
         }
     }
 
-    private static void CheckCredentials(CommandContext context, BackupPoint point, string key, List<string> faults)
+    private static void CheckCredentials(CommandContext context, RestorePoint point, string key, List<string> faults)
     {
         if (point.UserCount == 0)
             return;

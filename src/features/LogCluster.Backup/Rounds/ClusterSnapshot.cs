@@ -2,12 +2,12 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Rules;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>
-/// Fixes the content of a point while the cluster runs. An instance serves one round.
+/// Determines the content of a restore point without pausing the cluster. An instance serves one round.
 /// <code>
 /// 1. progress   committed offsets, the states of queues, and the offset of each exchange's state
 /// 2. markers    of the transactions that have committed so far
@@ -17,15 +17,16 @@ namespace LogCluster.Backup.Rounds;
 /// Work is stored as done only after its results are committed. So the results of all that step 1 reads are below the marks of step 3.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
 /// </summary>
-internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoint former)
+internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, RestorePoint previous)
 {
     private static readonly InternalTopic[] Coordinators = [InternalTopic.Offsets, InternalTopic.ShareState, InternalTopic.Transactions];
 
-    private readonly Dictionary<Uuid, SavedTopic> _former = former.Topics.ToDictionary(topic => topic.Id);
-    private readonly BackupPoint _point = new() { TimeMs = node.Runtime.WallClockMs, CompleteMs = former.CompleteMs };
+    private readonly Dictionary<Uuid, SavedTopic> _previous = previous.Topics.ToDictionary(topic => topic.Id);
+    private readonly RestorePoint _point = new() { TimeMs = node.Runtime.WallClockMs, CompleteMs = previous.CompleteMs };
+    private bool _hasProgress;
 
-    /// <summary>Returns the point, which lacks the new records, and the metadata that belongs to it.</summary>
-    public async Task<(BackupPoint Point, MetadataImage Image)> TakeAsync()
+    /// <summary>Returns the restore point, which lacks the new records, and the metadata that belongs to it.</summary>
+    public async Task<(RestorePoint Point, MetadataImage Image)> TakeAsync()
     {
         var first = await node.FetchImageAsync();
         // The offsets of a transaction count only with their marker.
@@ -49,7 +50,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
             throw new IOException($"{RegistryCall.Topic} has just been created");
-        if (!node.Rules.ReadsProgressFirst)
+        if (!node.Failpoints.ReadsProgressFirst)
             await ReadProgressAsync(first);
         if (Array.Find(Coordinators, kind => HasOtherLeaders(first.FindTopic(kind.Name) ?? second.FindTopic(kind.Name), last)) is { } moved)
             throw new IOException($"a leader of {moved.Name} has changed");
@@ -59,7 +60,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
                 topic.Problem = $"a leader of {topic.Name} has changed";
             topic.Problem = unmarked[topic.Name].FirstOrDefault(topic.Problem);
             if (topic.Problem.Length > 0)
-                topic.Partitions = _former.GetValueOrDefault(topic.Id)?.Partitions ?? [];
+                topic.Partitions = _previous.GetValueOrDefault(topic.Id)?.Partitions ?? [];
         }
 
         return (_point, second);
@@ -90,19 +91,20 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         [
             .. (await steps.SendToShardsAsync(InternalTopic.ShareState, image, RpcCalls.ReadShareStates)).SelectMany(shard => shard.Shares),
         ];
+        _hasProgress = true;
     }
 
-    /// <summary>Returns the problems by topic.</summary>
+    /// <summary>Waits for pending transaction markers, and returns the missing ones by topic.</summary>
     private async Task<ILookup<string, string>> AwaitMarkersAsync(MetadataImage image)
     {
-        var shards = node.Rules.WaitsForMarkers
+        var shards = node.Failpoints.WaitsForMarkers
             ? await steps.SendToShardsAsync(InternalTopic.Transactions, image, RpcCalls.AwaitMarkers)
             : [];
         return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
     }
 
     /// <summary>
-    /// Gives the point the topics and partitions of an image. Their entries are shared with the former point until replaced.
+    /// Aligns the restore point with the topics and partitions of an image. Entries are shared with the previous one until replaced.
     /// </summary>
     private void FollowTopics(MetadataImage image)
     {
@@ -110,7 +112,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
         _point.Topics = [];
         foreach (var topic in image.Topics.Values.Where(topic => BackupKeys.Covers(topic, image)))
         {
-            var before = _former.GetValueOrDefault(topic.Id) ?? new();
+            var before = _previous.GetValueOrDefault(topic.Id) ?? new();
             var saved = known.GetValueOrDefault(topic.Id)
                 ?? new()
                 {
@@ -131,6 +133,7 @@ internal sealed class ClusterCut(BackupContext node, StepSender steps, BackupPoi
 
     private Task MarkAsync(MetadataImage image, RpcCall<MarkLogsRequest, MarkLogsResponse> call, string? only = null)
     {
+        Invariant.Check(_hasProgress == (call == RpcCalls.MarkEnds));
         var byLeader =
             from topic in _point.Topics
             where topic.Problem.Length == 0 && (only is null || topic.Name == only)

@@ -4,10 +4,10 @@ using LogCluster.Records;
 
 namespace LogCluster.Backup.Format;
 
-/// <summary>The result of reading all that a point has of a topic.</summary>
+/// <summary>The result of verifying all data that a restore point contains for one topic.</summary>
 /// <param name="RecordCount">Without markers, but with aborted records.</param>
 /// <param name="Damage">The end of a sentence for each object that is missing or damaged.</param>
-public sealed record TopicCheck(long RecordCount, long SizeBytes, IReadOnlyList<string> Damage)
+public sealed record TopicVerification(long RecordCount, long SizeBytes, IReadOnlyList<string> Damage)
 {
     private const int ReadsAtOnce = 4;
 
@@ -15,18 +15,18 @@ public sealed record TopicCheck(long RecordCount, long SizeBytes, IReadOnlyList<
     /// Checks that the extents cover each offset, that each has its checksum, and that its batches have theirs and are in order. Throws
     /// <see cref="IOException"/> if the store fails.
     /// </summary>
-    public static async Task<TopicCheck> RunAsync(BackupArchive archive, BackupPoint.SavedTopic topic)
+    public static async Task<TopicVerification> RunAsync(BackupArchive archive, RestorePoint.SavedTopic topic)
     {
         var damage = new SortedSet<string>(StringComparer.Ordinal);
         var recordCount = 0L;
-        List<BackupPoint.Extent> extents = [];
+        List<RestorePoint.Extent> extents = [];
         await TryAsync(async () =>
             extents = [.. (await new ExtentIndex(archive, topic).ReadWholeAsync()).SelectMany(partition => partition)]
         );
         await extents.ForEachAsync(ReadsAtOnce, extent => TryAsync(() => ReadAsync(extent)));
         return new(recordCount, extents.Sum(extent => (long)extent.LengthBytes), [.. damage]);
 
-        async Task ReadAsync(BackupPoint.Extent extent)
+        async Task ReadAsync(RestorePoint.Extent extent)
         {
             using var buffer = new PooledBuffer(extent.LengthBytes);
             await archive.ReadAsync(topic.Id, extent, buffer.Memory);
@@ -47,7 +47,7 @@ public sealed record TopicCheck(long RecordCount, long SizeBytes, IReadOnlyList<
         }
     }
 
-    private static long CountRecords(ReadOnlySpan<byte> batches, BackupPoint.Extent extent)
+    private static long CountRecords(ReadOnlySpan<byte> batches, RestorePoint.Extent extent)
     {
         var (count, nextOffset) = (0L, 0L);
         while (!batches.IsEmpty)

@@ -3,69 +3,71 @@ using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
 
 /// <summary>
-/// Appends the extents of one partition to the log of its restored topic, on the leader. Followers fetch them like any other batches.
-/// The log end offset is the only state, so a step may be repeated, also on the next leader. An instance serves one step.
+/// Appends the extents of one partition to the log of its restored topic, on the leader. Followers fetch them like any other batches. The
+/// log end offset is the only state, so a step may be repeated, also on the next leader. An instance serves one step.
 /// </summary>
-internal sealed class LogFiller
+internal sealed class LogRestorer
 {
-    /// <summary>No controller counts so far, and JavaScript still has such a number exactly.</summary>
+    /// <summary>
+    /// Marks the producer ids of restored transactions. No controller allocates such ids, and JavaScript represents them exactly.
+    /// </summary>
     private const long RestoredProducerBit = 1L << 52;
 
-    private static readonly TimeSpan ReplicationTimeMax = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan ReplicationTimeout = TimeSpan.FromSeconds(10);
 
     private readonly BackupContext _node;
     private readonly BackupArchive _archive;
     private readonly RestoreLogRequest _request;
     private readonly SavedPartition _saved;
-    private readonly Partition _led;
+    private readonly Partition _partition;
     private readonly LeaderEpoch _epoch;
 
-    public LogFiller(BackupContext node, RestoreLogRequest request)
+    public LogRestorer(BackupContext node, RestoreLogRequest request)
     {
         (_node, _request, _saved) = (node, request, request.Partition);
-        _archive = new(node.Places.At(request.Address), request.BackupId);
-        _led = node.Partitions.Find(request.TargetId, _saved.Index)
+        _archive = new(node.Repositories.At(request.Address), request.BackupId);
+        _partition = node.Partitions.Find(request.TargetId, _saved.Index)
             ?? throw new IOException($"broker {node.Self} lacks partition {_saved.Index}");
-        _epoch = _led.Leadership.Epoch;
+        _epoch = _partition.Leadership.Epoch;
         CheckLeading();
     }
 
     private static int AppendBytesMax => Knob.Of(1 << 20);
 
-    private long EndOffset => _led.Log.LogEndOffset;
+    private long EndOffset => _partition.Log.LogEndOffset;
 
     /// <summary>Appends the extents that continue the log, and returns the new log end offset.</summary>
     public async Task<RestoreLogResponse> FillAsync()
     {
-        if (_node.Partitions.Directories.Of(_led.Log).LacksHeadroom())
+        if (_node.Partitions.Directories.Of(_partition.Log).LacksHeadroom())
             throw new IOException($"the disk of broker {_node.Self} is nearly full");
         // The followers fetch the last step while this one downloads.
-        var formerEnd = EndOffset;
-        var wanted = new Queue<Extent>(_request.Extents.Where(extent => extent.EndOffset > formerEnd));
-        if (wanted.TryPeek(out var first) && first.FromOffset <= Math.Max(formerEnd, _saved.StartOffset))
+        var previousEnd = EndOffset;
+        var wanted = new Queue<Extent>(_request.Extents.Where(extent => extent.EndOffset > previousEnd));
+        if (wanted.TryPeek(out var first) && first.FromOffset <= Math.Max(previousEnd, _saved.StartOffset))
             await AppendAllAsync(wanted);
-        await WaitForReplicasAsync(formerEnd);
+        await WaitForReplicasAsync(previousEnd);
         return new() { LogEndOffset = EndOffset };
     }
 
-    /// <summary>Gives a log that has all its records its start, ends its open transactions, and makes it durable.</summary>
+    /// <summary>Completes a filled log: aborts open transactions, rewinds an exchange, flushes, and sets the log start offset.</summary>
     public async Task<RestoreLogResponse> FinishAsync()
     {
         if (_saved.StartOffset == _saved.EndOffset)
             SkipTo(_saved.EndOffset);
         if (EndOffset < _saved.EndOffset)
-            throw new IOException($"the new leader of {_led.TopicPartition} lacks records");
-        if (_node.Rules.AbortsOpenTransactions)
+            throw new IOException($"the new leader of {_partition.TopicPartition} lacks records");
+        if (_node.Failpoints.AbortsOpenTransactions)
             AbortTransactions();
-        if (_node.Image.IsExchange(_led.TopicPartition.Topic))
-            RestoredExchange.Rewind(_led, _epoch, _saved.StateOffset, _node.Exchanges);
+        if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
+            RestoredExchange.Rewind(_partition, _epoch, _saved.StateOffset, _node.Exchanges);
         await WaitForReplicasAsync(EndOffset);
-        _led.Log.Flush();
+        _partition.Log.Flush();
         if (_saved.StartOffset > 0)
             await AdvanceStartOffsetAsync();
         return new() { LogEndOffset = EndOffset };
@@ -74,15 +76,17 @@ internal sealed class LogFiller
     /// <summary>Deletes the offsets below the saved log start offset, and waits until the followers have done the same.</summary>
     private async Task AdvanceStartOffsetAsync()
     {
-        var (error, _, lowWatermark) = _led.DeleteBelow(_saved.StartOffset, RemovalCause.Request);
+        // Only filler batches and records that the source had already deleted are below this offset.
+        Invariant.Check(_saved.StartOffset <= _saved.EndOffset);
+        var (error, _, lowWatermark) = _partition.DeleteBelow(_saved.StartOffset, RemovalCause.Request);
         if (
             error != ErrorCode.None
-            || (lowWatermark is not null && await lowWatermark.WaitForAsync(_saved.StartOffset, ReplicationTimeMax) != WaitOutcome.Reached)
+            || (lowWatermark is not null && await lowWatermark.WaitForAsync(_saved.StartOffset, ReplicationTimeout) != WaitOutcome.Reached)
         )
             throw ReplicasMissing();
     }
 
-    /// <summary>Downloads ahead as far as the budget allows without a wait, so two steps never wait for each other.</summary>
+    /// <summary>Downloads and appends extents. It prefetches only with memory that is free now, so two steps cannot deadlock.</summary>
     private async Task AppendAllAsync(Queue<Extent> wanted)
     {
         var budget = _node.Runtime.Budgets.Backup;
@@ -126,7 +130,7 @@ internal sealed class LogFiller
             batches = batches[known.SizeBytes..];
         if (!batches.IsEmpty)
             SkipTo(HeaderOf(batches).BaseOffset);
-        var bytesMax = Math.Min(AppendBytesMax, _led.Log.Config.SegmentBytes);
+        var bytesMax = Math.Min(AppendBytesMax, _partition.Log.Config.SegmentBytes);
         while (!batches.IsEmpty)
         {
             // The offsets of one append must fit into one segment.
@@ -148,7 +152,7 @@ internal sealed class LogFiller
         SkipTo(extent.EndOffset);
     }
 
-    /// <summary>No producer of this cluster must find its own id in the log, or its next batch could count as a duplicate.</summary>
+    /// <summary>Rewrites the leader epoch and producer id of a batch, so that no new batch can be mistaken for its duplicate.</summary>
     private void Translate(Span<byte> batch, in RecordBatchHeader header)
     {
         RecordBatchHeaderWriter.WriteLeaderEpoch(batch, _epoch);
@@ -166,7 +170,7 @@ internal sealed class LogFiller
         RecordBatchHeaderWriter.WriteCrc(batch);
     }
 
-    /// <summary>Covers offsets with batches without records, as compaction leaves them.</summary>
+    /// <summary>Fills an offset gap with empty batches, as compaction leaves them.</summary>
     private void SkipTo(long offset)
     {
         for (var from = EndOffset; from < offset; from = EndOffset)
@@ -183,7 +187,7 @@ internal sealed class LogFiller
 
     private void AbortTransactions()
     {
-        foreach (var open in _led.Log.GetProducers().Where(producer => producer.TransactionFirstOffset is not null))
+        foreach (var open in _partition.Log.GetProducers().Where(producer => producer.TransactionFirstOffset is not null))
         {
             using var marker = new RecordBatchBuilder { BaseOffset = EndOffset, LeaderEpoch = _epoch };
             new EndTransactionMarker(IsCommit: false, Math.Max(0, open.CoordinatorEpoch)).AppendTo(
@@ -198,13 +202,13 @@ internal sealed class LogFiller
 
     private void Append(Memory<byte> batches)
     {
-        if (_led.Producing.AppendRestored(batches, _epoch) is not ErrorCode.None and var error)
-            throw new IOException($"{_led.TopicPartition} takes no records: {error}");
+        if (_partition.Producing.AppendRestored(batches, _epoch) is not ErrorCode.None and var error)
+            throw new IOException($"{_partition.TopicPartition} takes no records: {error}");
     }
 
     private async Task WaitForReplicasAsync(long offset)
     {
-        var outcome = await _led.HighWatermark.WaitForAsync(offset, ReplicationTimeMax);
+        var outcome = await _partition.HighWatermark.WaitForAsync(offset, ReplicationTimeout);
         CheckLeading();
         if (outcome != WaitOutcome.Reached)
             throw ReplicasMissing();
@@ -212,11 +216,11 @@ internal sealed class LogFiller
 
     private void CheckLeading()
     {
-        if (!_led.Settings.IsRestoring || !_led.Producing.CanAppendAs(_epoch))
-            throw new IOException($"broker {_node.Self} does not lead {_led.TopicPartition}");
+        if (!_partition.Settings.IsRestoring || !_partition.Producing.CanAppendAs(_epoch))
+            throw new IOException($"broker {_node.Self} does not lead {_partition.TopicPartition}");
     }
 
-    private IOException ReplicasMissing() => new($"the replicas of {_led.TopicPartition} do not follow");
+    private IOException ReplicasMissing() => new($"the replicas of {_partition.TopicPartition} do not follow");
 
     private static RecordBatchHeader HeaderOf(Memory<byte> batches) =>
         RecordBatchHeader.TryRead(batches.Span, out var header) == BatchReadStatus.Complete && header.SizeBytes <= batches.Length

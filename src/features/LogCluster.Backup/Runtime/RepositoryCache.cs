@@ -2,13 +2,13 @@ using LogCluster.Storage.Objects;
 
 namespace LogCluster.Backup.Runtime;
 
-/// <summary>The places of backups that this node has used, each with its client. Only administrators name new ones. Thread-safe.</summary>
+/// <summary>Caches one object store client per repository address. Only administrators can add addresses. Thread-safe.</summary>
 /// <param name="stop">Fails all their calls.</param>
-public sealed class OpenRepositories(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
+public sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, TimeProvider time, CancellationToken stop) : IDisposable
 {
     private readonly Dictionary<BucketAddress, IObjectStore> _stores = [];
 
-    /// <summary>Throws <see cref="InvalidDataException"/> for a wrong address.</summary>
+    /// <summary>Opens the repository at an address. Throws <see cref="InvalidDataException"/> if the address is invalid.</summary>
     public BackupRepository At(string text)
     {
         var address = Parse(text);

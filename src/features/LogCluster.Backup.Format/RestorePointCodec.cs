@@ -3,21 +3,19 @@ using System.IO.Compression;
 
 namespace LogCluster.Backup.Format;
 
-/// <summary>
-/// The bytes of a point or an index: "LCB1", the length of the rest and its CRC-32C, both big-endian, and then the gzip of the message.
-/// </summary>
-internal static class PointCodec
+/// <summary>Encodes a restore point or an index: "LCB1", the payload length and CRC-32C (big-endian), then the gzipped message.</summary>
+internal static class RestorePointCodec
 {
     public const int HeaderBytes = 12;
     private const int LengthAt = 4;
     private const int ChecksumAt = 8;
 
-    /// <summary>A larger length is taken for damage. A million committed offsets need some 10 MB.</summary>
+    /// <summary>The maximum payload size; a larger length means corruption. A million committed offsets need about 10 MB.</summary>
     private const int BytesMax = 128 << 20;
 
     private static ReadOnlySpan<byte> Magic => "LCB1"u8;
 
-    public static byte[] Encode(BackupPoint point)
+    public static byte[] Encode(RestorePoint point)
     {
         using var output = new MemoryStream();
         output.Position = HeaderBytes;
@@ -31,20 +29,20 @@ internal static class PointCodec
         return bytes;
     }
 
-    /// <summary>The length of the rest; null if the header is damaged.</summary>
+    /// <summary>Returns the payload length in bytes; null if the header is corrupt.</summary>
     public static int? LengthOf(ReadOnlySpan<byte> header) =>
         header.StartsWith(Magic) && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and <= BytesMax and var length
             ? length
             : null;
 
-    /// <summary>Null if the object is damaged.</summary>
-    public static BackupPoint? Decode(ReadOnlySpan<byte> header, byte[] rest)
+    /// <summary>Verifies and decodes an object; null if it is corrupt.</summary>
+    public static RestorePoint? Decode(ReadOnlySpan<byte> header, byte[] rest)
     {
         if (Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
             return null;
         using var unpacking = new GZipStream(new MemoryStream(rest), CompressionMode.Decompress);
         using var plain = new MemoryStream();
         unpacking.CopyTo(plain);
-        return VersionPrefix.Decode<BackupPoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length));
+        return VersionPrefix.Decode<RestorePoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length));
     }
 }

@@ -1,29 +1,29 @@
 using System.Globalization;
 using LogCluster.Backup.Runtime;
-using static LogCluster.Protocol.BackupPoint;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Finds the backup and the point for a restore: the newest one at or before its time that has all of the wanted topics. A request that
-/// cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
+/// Finds the backup and the restore point for a restore: the newest one at or before its time that has all of the wanted topics. A request
+/// that cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
 /// <param name="notes">Gets sentences for the operator.</param>
-internal sealed class PointChoice(BackupContext node, BackupRequest request, List<string> notes)
+internal sealed class RestorePointSelector(BackupContext node, BackupRequest request, List<string> notes)
 {
-    private List<PointName> _names = [];
+    private List<RestorePointName> _names = [];
 
     public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
 
     /// <summary>The value of <c>restore.source</c>, by which a repeated restore knows its own topics.</summary>
-    public static string SourceOf(BackupArchive archive, BackupPoint point, SavedTopic topic) => $"{archive.Id}/{point.TimeMs}/{topic.Id}";
+    public static string SourceOf(BackupArchive archive, RestorePoint point, SavedTopic topic) => $"{archive.Id}/{point.TimeMs}/{topic.Id}";
 
     public async Task<(BackupArchive Archive, Selection Selection)> ChooseAsync()
     {
         var archive = await FindArchiveAsync();
         _names = await archive.ListPointsAsync();
         if (_names.Count == 0)
-            throw new InvalidDataException($"{archive.Place} has no point of this backup yet");
+            throw new InvalidDataException($"{archive.Repository} has no point of this backup yet");
         var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs < 0 ? long.MaxValue : request.AtMs);
         while (FindEarlierTime(chosen) is { } timeMs)
             chosen = await ReadAsync(archive, Math.Min(timeMs, chosen.Point.TimeMs - 1));
@@ -51,34 +51,34 @@ internal sealed class PointChoice(BackupContext node, BackupRequest request, Lis
     private static string Show(long timeMs) =>
         DateTimeOffset.FromUnixTimeMilliseconds(timeMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
-    /// <summary>An operator who names an address means another cluster's backup there, if there is one.</summary>
+    /// <summary>Selects the backup to restore. With an explicit address, another cluster's backup takes precedence.</summary>
     private async Task<BackupArchive> FindArchiveAsync()
     {
         if (Address.Length == 0)
             throw new InvalidDataException("this cluster has no backup; name one with --from");
-        var place = node.Places.At(Address);
+        var repository = node.Repositories.At(Address);
         if (request.BackupId.Length > 0)
             return Uuid.TryParse(request.BackupId, out _)
-                ? new(place, request.BackupId)
+                ? new(repository, request.BackupId)
                 : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not the id of a backup");
-        var found = await place.FindBackupsAsync();
+        var found = await repository.FindBackupsAsync();
         var others = found.FindAll(one => one.Archive.Id != node.BackupId);
         if (request.Address.Length == 0 || (others.Count == 0 && found.Count > 0))
         {
             if (others.Count > 0)
                 notes.Add("This is the cluster's own backup. For that of another cluster at the same address, add --from.");
-            return new(place, node.BackupId);
+            return new(repository, node.BackupId);
         }
 
         var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
         return others is [var only]
             ? only.Archive
             : throw new InvalidDataException(
-                others.Count == 0 ? $"{place} has no backup" : $"{place} has several backups; choose one with --backup: {listed}"
+                others.Count == 0 ? $"{repository} has no backup" : $"{repository} has several backups; choose one with --backup: {listed}"
             );
     }
 
-    /// <summary>A repeated restore goes on with its point, although the backup may have newer ones by now.</summary>
+    /// <summary>Finds the restore point of an interrupted restore, so that it resumes from the same one; null if there is none.</summary>
     private async Task<Selection?> FindInterruptedAsync(BackupArchive archive)
     {
         var image = node.Image;
