@@ -15,9 +15,11 @@ internal sealed class AmqpLoad(string[] uris) : IAsyncDisposable
     /// <summary>The topic of the queue <see cref="Far"/>. The test creates it.</summary>
     public const string FarTopic = "far-letters";
 
+    /// <summary>A queue whose consumer holds unacknowledged messages.</summary>
+    public const string Held = "held";
+
     private const string Working = "working";
     private const string Waiting = "waiting";
-    private const string Held = "held";
     private const string Urgent = "urgent";
     private const string Expiring = "expiring";
     private const string Rejecting = "rejecting";

@@ -20,6 +20,9 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     /// <summary>The oldest node has no AMQP.</summary>
     internal const string OldestCommitWithAmqp = "3df3dd26";
 
+    /// <summary>Release 0.10.0, the first with backups and a schema registry.</summary>
+    private const string OldestCommitWithBackups = "6bbfa199";
+
     private const string Backlog = "backlog";
     private const int BacklogStep = 100;
     private const int Rolls = 4;
@@ -137,6 +140,55 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         Assert.Empty(load.Ledger.Missing.Take(10));
         Assert.Empty(load.Ledger.Doubled.Take(10));
         AssertNoFailure(cluster);
+    }
+
+    /// <summary>Node 1 coordinates backups and restarts first, so each version coordinates brokers of the other one.</summary>
+    [Fact]
+    public async Task Queues_schemas_and_a_running_backup_survive_a_rolling_upgrade_a_rollback_and_finalizing()
+    {
+        var old = await OldNodeAsync(OldestCommitWithBackups);
+        int[] ports = [Ports.Free(), Ports.Free(), Ports.Free()];
+        using var backups = new BackupLoad();
+        await using var cluster = await BrokerCluster.StartReleaseAsync(
+            old,
+            id => [$"amqp.listeners=PLAINTEXT://127.0.0.1:{ports[id - 1]}", $"schema.registry.listener=127.0.0.1:{Ports.Free()}"],
+            "offsets.topic.num.partitions=3",
+            "share.coordinator.state.topic.num.partitions=3"
+        );
+        using var records = await RecordLoad.StartAsync(cluster.Bootstrap, "records");
+        await using var queues = new AmqpLoad([.. ports.Select(port => $"amqp://guest:guest@127.0.0.1:{port}")]);
+        await queues.DeclareAsync();
+        await QuorumText.Logctl(cluster, "topics", "create", AmqpLoad.FarTopic, "--partitions", "1").RunAsync();
+        await queues.StartAsync();
+        await backups.StartAsync(cluster);
+
+        await RollAsync(Executables.Server);
+        await RollAsync(old);
+        await backups.CheckAsync(cluster);
+        await RollAsync(Executables.Server, checksMixedCluster: false);
+        Assert.Matches(@"logcluster\.version\s+1\s+2", await QuorumText.Logctl(cluster, "cluster", "finalize", "--execute").OutputAsync());
+        await backups.CheckAsync(cluster);
+
+        await queues.DrainAsync();
+        await records.VerifyAsync();
+        output.WriteLine($"{records.AcknowledgedCount} records, {queues.Ledger}");
+        Assert.Empty(queues.Ledger.Missing.Take(10));
+        Assert.Empty(queues.Ledger.Doubled.Take(10));
+        AssertNoFailure(cluster);
+
+        async Task RollAsync(string program, bool checksMixedCluster = true)
+        {
+            foreach (var node in cluster.Nodes)
+            {
+                node.Executable = program;
+                await node.RestartAsync(killed: false);
+                await BrokerCluster.InSyncAsync(node);
+                await records.WaitForProgressAsync();
+                await queues.WaitForProgressAsync(withTargets: true);
+                if (checksMixedCluster && node == cluster.Nodes[0])
+                    await backups.CheckAsync(cluster);
+            }
+        }
     }
 
     internal static async Task<string> OldNodeAsync(string commit)
