@@ -16,7 +16,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
     /// <summary>The maximum number of garbage collections per retention period. Each one lists all objects.</summary>
     private const int CollectionsPerRetention = 16;
 
-    private readonly OffsetMonitor _wakes = new(node.Time);
+    private readonly AsyncSignal _wakes = new(node.Time);
     private readonly SavedMetadata _metadata = new(node);
     private readonly Pacer _pacer = new(() => node.Config.BackupMaxBytesPerSecond, node.Time);
     private readonly ConcurrentQueue<string> _copyAgain = [];
@@ -39,7 +39,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
     {
         foreach (var topic in copyAgain)
             _copyAgain.Enqueue(topic);
-        _wakes.Advance(_wakes.Current + 1);
+        _wakes.Set();
     }
 
     /// <summary>Runs until the node stops.</summary>
@@ -48,7 +48,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         using var stopping = node.Stopping.Register(_wakes.Close);
         for (long retryMs = FirstPauseMs; !node.Stopping.IsCancellationRequested; )
         {
-            var (seen, startMs) = (_wakes.Current, node.Time.MonotonicMs());
+            var (seen, startMs) = (_wakes.Version, node.Time.MonotonicMs());
             var intervalMs = node.Config.BackupLagMs / 2;
             var pauseMs = intervalMs;
             if (node.IsCoordinator && node.Address.Length > 0)
@@ -67,7 +67,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
                 _problem = "";
             }
 
-            await _wakes.WaitForAsync(seen + 1, TimeSpan.FromMilliseconds(pauseMs));
+            await _wakes.WaitAsync(seen, TimeSpan.FromMilliseconds(pauseMs));
         }
 
         await _collection;

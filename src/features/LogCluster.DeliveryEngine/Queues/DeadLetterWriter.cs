@@ -60,9 +60,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public async Task RunAsync()
     {
         var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
-        for (var seen = 0L; await queue.DeadLettersPending.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
+        for (var seen = 0L; await queue.DeadLettersPending.WaitAsync(seen, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
         {
-            seen = queue.DeadLettersPending.Current;
+            seen = queue.DeadLettersPending.Version;
             await shipper.ShipAllAsync();
         }
     }

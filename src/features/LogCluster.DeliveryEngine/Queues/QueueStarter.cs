@@ -20,11 +20,11 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
     /// <summary>A leader of Kafka ignores the request, so the rounds may never end.</summary>
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(30);
 
-    private readonly OffsetMonitor _changes = new(services.Time);
+    private readonly AsyncSignal _changes = new(services.Time);
     private readonly ConcurrentQueue<ShareKey> _replaced = [];
 
     /// <summary>Call it when a partition may have another leader.</summary>
-    public void Wake() => _changes.Advance(_changes.Current + 1);
+    public void Wake() => _changes.Set();
 
     public void OnReplaced(ShareKey key)
     {
@@ -41,10 +41,10 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
         var pause = Timeout.InfiniteTimeSpan;
         while (true)
         {
-            var hasChanged = await _changes.WaitForAsync(seen + 1, pause) == WaitOutcome.Reached;
-            if (await _changes.WaitForAsync(long.MaxValue, services.PauseFactor * FirstPause) == WaitOutcome.Closed)
+            var hasChanged = await _changes.WaitAsync(seen, pause) == WaitOutcome.Reached;
+            if (await _changes.DelayAsync(services.PauseFactor * FirstPause) == WaitOutcome.Closed)
                 return;
-            seen = _changes.Current;
+            seen = _changes.Version;
             var shards = await coordinator.FindUnloadedAsync();
             await AskLeadersAsync(TakeReplaced(), loads: false);
             await AskLeadersAsync(shards.SelectMany(keys => keys ?? []), loads: true);

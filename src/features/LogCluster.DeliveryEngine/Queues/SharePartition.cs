@@ -128,7 +128,7 @@ public sealed class SharePartition : IOffsetWaiter
     public int ShipmentBytes { get; set; }
 
     /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
-    public OffsetMonitor DeadLettersPending { get; }
+    public AsyncSignal DeadLettersPending { get; }
 
     /// <summary>The share of its user in the budget for queues.</summary>
     public MemoryBudget Memory => _memory.Budget;
@@ -137,7 +137,7 @@ public sealed class SharePartition : IOffsetWaiter
     public bool HasSurplus => _memory.Bytes > 2 * (Memory.FreeBytes + EmptyBytes);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
-    public OffsetMonitor Offers { get; }
+    public AsyncSignal Offers { get; }
 
     public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
 
@@ -163,7 +163,7 @@ public sealed class SharePartition : IOffsetWaiter
         {
             var change = Use(NextChange);
             if (Use(window => InFlight is not null || (!window.Settings.HasRouter && window.Dead.WaitingCount > 0)))
-                DeadLettersPending.Advance(DeadLettersPending.Current + 1);
+                DeadLettersPending.Set();
             if (change is not null)
                 error = await WriteAsync(change);
             else
@@ -199,7 +199,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     void IOffsetWaiter.Signal(WaitOutcome outcome)
     {
-        Offers.Advance(Offers.Current + 1);
+        Offers.Set();
         _wakeConsumers?.Invoke();
         Wake();
     }
@@ -514,7 +514,7 @@ public sealed class SharePartition : IOffsetWaiter
         if (_hasWaitingFetches && window.Members.HeldCount < window.Settings.LocksMax && window.NextAvailable() is not null)
         {
             _hasWaitingFetches = false;
-            Offers.Advance(Offers.Current + 1);
+            Offers.Set();
         }
     }
 

@@ -45,10 +45,10 @@ public sealed class ShareRound : IOffsetWaiter
     private readonly SortedDictionary<TopicIdPartition, ShareOutcome> _outcomes = [];
 
     /// <summary>The monitors that announce new records, each with its value before the last attempt to acquire.</summary>
-    private readonly List<(OffsetMonitor Monitor, long Seen)> _watched = [];
+    private readonly List<(SharePartition Queue, long Offers, long HighWatermark)> _watched = [];
 
     /// <summary>Advances when one of those monitors does.</summary>
-    private readonly OffsetMonitor _wakes;
+    private readonly AsyncSignal _wakes;
 
     /// <summary>The settings of the group; null until the round has opened a queue.</summary>
     private QueueSettings? _settings;
@@ -133,19 +133,32 @@ public sealed class ShareRound : IOffsetWaiter
                 return;
             foreach (var outcome in _outcomes.Values)
                 outcome.StoringAcknowledgements ??= outcome.Acknowledged?.StoreAsync();
-            var seen = _wakes.Current;
+            var seen = _wakes.Version;
             using var wake = hurry.Register(static round => ((ShareRound)round!).Signal(WaitOutcome.Interrupted), this);
             var longest = _lacksTokens ? GroupRate.Pause : ShortWaitMax;
-            var watches = _lacksTokens ? [] : _watched.ConvertAll(watched => watched.Monitor.Register(watched.Seen + 1, this));
+            var watches = _lacksTokens ? [] : Watch();
             await Task.Yield();
-            await _wakes.WaitForAsync(seen + 1, left < longest ? left : longest);
+            await _wakes.WaitAsync(seen, left < longest ? left : longest);
             watches.ForEach(watch => watch?.Dispose());
             if (wait.Time > ShortWaitMax && _client.Connection.IsAbandoned)
                 return;
         }
     }
 
-    public void Signal(WaitOutcome outcome) => _wakes.Advance(_wakes.Current + 1);
+    public void Signal(WaitOutcome outcome) => _wakes.Set();
+
+    /// <summary>Registers for records that are released or appended after the last attempt.</summary>
+    private List<IDisposable?> Watch()
+    {
+        var watches = new List<IDisposable?>(2 * _watched.Count);
+        foreach (var (queue, offers, highWatermark) in _watched)
+        {
+            watches.Add(queue.Offers.Register(offers, this));
+            watches.Add(queue.Source.HighWatermark.Register(highWatermark + 1, this));
+        }
+
+        return watches;
+    }
 
     /// <summary>Afterwards the outcomes are final, and own their records.</summary>
     public async Task CompleteAsync(bool endsSession)
@@ -228,8 +241,7 @@ public sealed class ShareRound : IOffsetWaiter
 
     private (ErrorCode Error, Acquisition? Taken) AcquireFrom(SharePartition queue, AcquireLimits limits)
     {
-        _watched.Add((queue.Offers, queue.Offers.Current));
-        _watched.Add((queue.Source.HighWatermark, queue.Source.HighWatermark.Current));
+        _watched.Add((queue, queue.Offers.Version, queue.Source.HighWatermark.Current));
         var rate = queue.Group.Settings.RecordsPerSecond;
         if (rate == 0)
             return queue.Acquire(_session.MemberId, limits);

@@ -17,7 +17,7 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     /// <summary>The time that a broker has to complete early. Twice its previous delay is added, so slow brokers still deliver.</summary>
     private const int GraceMs = 1_000;
 
-    private readonly OffsetMonitor _events = new(call.Node.Time);
+    private readonly AsyncSignal _events = new(call.Node.Time);
     private readonly CancellationTokenSource _completeNow = call.Context.Relay.EarlyCompletion!;
 
     private TimeProvider Time => call.Node.Time;
@@ -92,9 +92,9 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     private async ValueTask UntilAsync(Func<bool> isOver, TimeSpan timeout)
     {
         var startedAt = Time.GetTimestamp();
-        while (_events.Current is var seen && !isOver() && timeout - Time.GetElapsedTime(startedAt) is { Ticks: > 0 } left)
+        while (_events.Version is var seen && !isOver() && timeout - Time.GetElapsedTime(startedAt) is { Ticks: > 0 } left)
         {
-            if (await _events.WaitForAsync(seen + 1, left) == WaitOutcome.TimedOut)
+            if (await _events.WaitAsync(seen, left) == WaitOutcome.TimedOut)
                 return;
         }
     }
@@ -111,5 +111,5 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
         }
     }
 
-    private void Signal() => _events.Advance(_events.Current + 1);
+    private void Signal() => _events.Set();
 }

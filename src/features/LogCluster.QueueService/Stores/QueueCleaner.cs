@@ -33,7 +33,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     /// <summary>A smaller file takes no less of the disk.</summary>
     private const int BlockBytes = 4_096;
 
-    private readonly OffsetMonitor _stop = new(node.Time);
+    private readonly AsyncSignal _stop = new(node.Time);
     private readonly ConditionalWeakTable<Partition, FinishedCompaction> _compactions = [];
     private Task _running = Task.CompletedTask;
 
@@ -53,7 +53,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     private async Task RunAsync()
     {
         var (pauseMs, trimmedMs) = ((long)IntervalMs, node.MonotonicMs);
-        while (await _stop.WaitForAsync(1, TimeSpan.FromMilliseconds(pauseMs)) != WaitOutcome.Closed)
+        while (await _stop.DelayAsync(TimeSpan.FromMilliseconds(pauseMs)) != WaitOutcome.Closed)
         {
             var keepMs = node.Config.AmqpKeepMs;
             var isDue = node.MonotonicMs - trimmedMs >= TrimIntervalMs(keepMs);

@@ -33,7 +33,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
 
     private readonly long _overlapEndMs = node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt);
     private readonly Lock _lock = new();
-    private readonly OffsetMonitor _fetches = new(node.Time);
+    private readonly AsyncSignal _fetches = new(node.Time);
     private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
         _ => (0L, node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt))
@@ -65,7 +65,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
         lock (_lock)
         {
             _holders[holder] = (fetch.Offset, node.MonotonicMs);
-            _fetches.Advance(_fetches.Current + 1);
+            _fetches.Set();
         }
 
         if (fetch.MayWait || fetch.Offset < _inheritedEnd)
@@ -93,7 +93,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
     {
         for (var endMs = Math.Max(node.MonotonicMs, _overlapEndMs) + LeaseMs; node.MonotonicMs < endMs && node.Rules.WaitsForLeases; )
         {
-            var fetches = _fetches.Current;
+            var fetches = _fetches.Version;
             lock (_lock)
             {
                 if (
@@ -105,7 +105,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
                     return;
             }
 
-            await _fetches.WaitForAsync(fetches + 1, CheckInterval);
+            await _fetches.WaitAsync(fetches, CheckInterval);
         }
     }
 }

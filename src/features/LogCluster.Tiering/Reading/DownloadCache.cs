@@ -39,7 +39,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// <summary>The entries with a result, the one that was used longest ago first.</summary>
     private readonly LinkedList<Entry> _ended = [];
 
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
     private int _runningCount;
 
     /// <summary>The size of one download, unless a batch is larger. A small budget has room for at least 16.</summary>
@@ -102,11 +102,11 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     {
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             var (started, dropped, sleep) = Dispatch();
             dropped.ForEach(entry => entry.Ended.Advance(1));
             started.ForEach(entry => _ = DownloadAsync(entry));
-            await _wakes.WaitForAsync(wakes + 1, sleep);
+            await _wakes.WaitAsync(wakes, sleep);
         }
     }
 
@@ -246,7 +246,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         Wake();
     }
 
-    private void Wake() => _wakes.Advance(_wakes.Current + 1);
+    private void Wake() => _wakes.Set();
 
     /// <summary>The lock of the cache guards it, except that a reader sets <see cref="IsPassed"/> while it holds a pin.</summary>
     private sealed class Entry(DownloadCache cache, Download download, MemoryBudget share, OffsetMonitor ended) : IPin

@@ -34,7 +34,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     /// <summary>Copies that fall behind for so many intervals, five minutes by default, are a problem.</summary>
     private const int TrendIntervals = 10;
 
-    private readonly OffsetMonitor _wakes = new(services.Time);
+    private readonly AsyncSignal _wakes = new(services.Time);
     private readonly SegmentTransfers _transfers = new(services);
     private readonly DeletedTopics _deleted = new(services);
     private readonly Random _random = runtime.OwnRandom();
@@ -76,7 +76,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         var sweptMs = MonotonicMs;
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             FindLogs();
             var isAnyShort = _logs.Count > 0 && partitions.Directories.Online.Any(directory => directory.IsShortOfSpace);
             var looks = _logs.Where(log => IsDue(log, isAnyShort)).Select(LookAsync).ToList();
@@ -89,8 +89,8 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
                 _deleted.StartSweep(_image.FindTopic(InternalTopic.RemoteLogMetadata.Name), AbandonedBeforeMs, runtime.Failures);
             }
 
-            await _wakes.WaitForAsync(
-                wakes + 1,
+            await _wakes.WaitAsync(
+                wakes,
                 TimeSpan.FromMilliseconds(
                     _logs.Count == 0 && !_deleted.HasNotes ? Math.Min(IntervalMs, PauseMsMax) : Math.Min(IntervalMs, TurnMs)
                 )
@@ -103,7 +103,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     public void Stop() => _wakes.Close();
 
-    private void Wake() => _wakes.Advance(_wakes.Current + 1);
+    private void Wake() => _wakes.Set();
 
     private void FindLogs()
     {

@@ -22,7 +22,7 @@ public sealed class Partition
 
     /// <summary>Follows the acknowledgeable offset of the log; null until somebody waits for it.</summary>
     private OffsetMonitor? _synced;
-    private OffsetMonitor? _alterations;
+    private AsyncSignal? _alterations;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
@@ -161,10 +161,10 @@ public sealed class Partition
     }
 
     /// <summary>Advances with each <see cref="NotifyWatches"/>. Only a partition that is watched has the monitor.</summary>
-    internal OffsetMonitor Alterations => _alterations ?? LazyInitializer.EnsureInitialized(ref _alterations, () => new(_context.Time));
+    internal AsyncSignal Alterations => _alterations ?? LazyInitializer.EnsureInitialized(ref _alterations, () => new(_context.Time));
 
     /// <summary>Wakes each <see cref="PartitionWatch"/>: the role, the settings or the log start offset have changed.</summary>
-    public void NotifyWatches() => _alterations?.Advance(_alterations.Current + 1);
+    public void NotifyWatches() => _alterations?.Set();
 
     /// <summary>Re-arms <see cref="ReplicationContext.Changed"/>, which is called once for any number of changes.</summary>
     public void Acknowledge() => Volatile.Write(ref _isChangeSignalled, 0);

@@ -6,31 +6,28 @@ namespace LogCluster.Replication.InSync;
 /// Lets one loop that works for a partition sleep without polling. The loop calls <see cref="Mark"/>, looks for work, and then waits. It
 /// misses nothing that happens after the mark. Any thread may wake or close it.
 /// </summary>
-public sealed class PartitionWatch(Partition partition, TimeProvider time) : IOffsetWaiter
+public sealed class PartitionWatch(Partition partition, TimeProvider time)
 {
-    private readonly OffsetMonitor _wakes = new(time);
-    private long _wakeCount;
+    private readonly AsyncSignal _wakes = new(time);
     private (long Wakes, long Alterations, long HighWatermark) _marked;
 
     public bool IsClosed => _wakes.IsClosed;
 
-    public void Mark() => _marked = (_wakes.Current, partition.Alterations.Current, partition.HighWatermark.Current);
+    public void Mark() => _marked = (_wakes.Version, partition.Alterations.Version, partition.HighWatermark.Current);
 
     /// <summary>Waits for <see cref="Wake"/>, or for a change of the partition's role, settings or log start offset.</summary>
     /// <param name="wantsRecords">A higher high watermark ends the wait, too.</param>
     public async Task WaitAsync(TimeSpan timeout, bool wantsRecords)
     {
-        using var alteration = partition.Alterations.Register(_marked.Alterations + 1, this);
-        using var records = wantsRecords ? partition.HighWatermark.Register(_marked.HighWatermark + 1, this) : null;
-        await _wakes.WaitForAsync(_marked.Wakes + 1, timeout);
+        using var alteration = partition.Alterations.Register(_marked.Alterations, _wakes);
+        using var records = wantsRecords ? partition.HighWatermark.Register(_marked.HighWatermark + 1, _wakes) : null;
+        await _wakes.WaitAsync(_marked.Wakes, timeout);
     }
 
     /// <summary>Waits for a time, or until the watch closes.</summary>
-    public async Task PauseAsync(TimeSpan pause) => await _wakes.WaitForAsync(long.MaxValue, pause);
+    public async Task PauseAsync(TimeSpan pause) => await _wakes.DelayAsync(pause);
 
-    public void Wake() => _wakes.Advance(Interlocked.Increment(ref _wakeCount));
-
-    public void Signal(WaitOutcome outcome) => Wake();
+    public void Wake() => _wakes.Set();
 
     /// <summary>Ends all current and future waits.</summary>
     public void Close() => _wakes.Close();

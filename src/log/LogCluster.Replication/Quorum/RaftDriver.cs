@@ -36,7 +36,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Counts the changes that a waiting fetch must see: log end, high watermark, leader.</summary>
-    private readonly OffsetMonitor _changes;
+    private readonly AsyncSignal _changes;
     private readonly long _startedAt;
     private readonly List<RaftRequest> _toSend = [];
     private RaftOutput.LeadershipChanged? _newLeadership;
@@ -69,9 +69,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         (_election, _logEnd) = (new ElectionStateFile(disk, log.Directory), new LogEndFile(disk, log.Directory));
 
         _startedAt = time.GetTimestamp();
-        _changes = new OffsetMonitor(time);
+        _changes = new AsyncSignal(time);
         HighWatermark = new OffsetMonitor(time);
-        LeadershipChanges = new OffsetMonitor(time);
+        LeadershipChanges = new AsyncSignal(time);
         Snapshots = new DriverSnapshots(this, log, snapshots, snapshotOptions);
         SnapshotTransfers = new SnapshotTransfers(
             this,
@@ -134,7 +134,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     public SnapshotTransfers SnapshotTransfers { get; }
 
     /// <summary>Counts changes of leader, role and epoch.</summary>
-    public OffsetMonitor LeadershipChanges { get; }
+    public AsyncSignal LeadershipChanges { get; }
 
     /// <summary>Fails when the disk failed and this replica left the quorum; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
@@ -166,13 +166,13 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         var deadline = _time.GetTimestamp() + (long)(wait.TotalSeconds * _time.TimestampFrequency);
         while (true)
         {
-            var changes = _changes.Current;
+            var changes = _changes.Version;
             if (Answer(request, bytesMax) is not { } answer)
                 return null;
             var left = TimeSpan.FromSeconds((deadline - _time.GetTimestamp()) / (double)_time.TimestampFrequency);
             if (left <= TimeSpan.Zero || !IsEmpty(answer, request))
                 return answer with { Response = WithIdOf(answer.Response, request) };
-            await _changes.WaitForAsync(changes + 1, left);
+            await _changes.WaitAsync(changes, left);
         }
     }
 
@@ -372,7 +372,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         // Compared with the last announcement, not with the start of this method: the caller may have appended.
         var now = (_log.LogEndOffset, HighWatermark.Current, Leader, LeaderEpoch);
         if (now != _announced)
-            _changes.Advance(_changes.Current + 1);
+            _changes.Set();
         _announced = now;
         var due = _node.NextDeadlineMs - MonotonicMs;
         _timer.Change(
@@ -450,7 +450,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     {
         _newLeadership = null;
         (LeaderEpoch, Leader, _isLeader) = (changed.Epoch, changed.Leader, changed.IsLeader);
-        LeadershipChanges.Advance(LeadershipChanges.Current + 1);
+        LeadershipChanges.Set();
     }
 
     private void AppendLeaderChange(RaftOutput.AppendLeaderChange change) => AppendControl(change.Epoch, (batch, wallClockMs) =>

@@ -37,7 +37,7 @@ public sealed partial class BrokerLifecycle(
 
     private static readonly TimeSpan SilenceCheckInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
     private readonly TaskCompletionSource _unfenced = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _mayStop = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isStopping;
@@ -135,7 +135,7 @@ public sealed partial class BrokerLifecycle(
     {
         while (!_isEnded)
         {
-            var (wakes, changes) = (_wakes.Current, raft.LeadershipChanges.Current);
+            var (wakes, changes) = (_wakes.Version, raft.LeadershipChanges.Version);
             var isAnswered = await SendHeartbeatAsync();
             if (!_isEnded)
                 await PauseAsync(wakes, changes, isAnswered);
@@ -149,8 +149,8 @@ public sealed partial class BrokerLifecycle(
     {
         var interval =
             isAnswered && _unfenced.Task.IsCompleted && !_isStopping ? identity.HeartbeatInterval : identity.HeartbeatInterval / 20;
-        using var change = raft.LeadershipChanges.Register(changes + 1, new Waker(_wakes));
-        await _wakes.WaitForAsync(wakes + 1, interval);
+        using var change = raft.LeadershipChanges.Register(changes, _wakes);
+        await _wakes.WaitAsync(wakes, interval);
     }
 
     private async Task<bool> SendHeartbeatAsync()
@@ -255,18 +255,13 @@ public sealed partial class BrokerLifecycle(
     }
 
     /// <summary>Sends the next heartbeat at once. From any thread.</summary>
-    public void SendSoon() => _wakes.Advance(_wakes.Current + 1);
+    public void SendSoon() => _wakes.Set();
 
     public void Dispose()
     {
         _isEnded = true;
         _wakes.Close();
         gate.Open();
-    }
-
-    private sealed class Waker(OffsetMonitor wakes) : IOffsetWaiter
-    {
-        public void Signal(WaitOutcome outcome) => wakes.Advance(wakes.Current + 1);
     }
 
     [LoggerMessage(

@@ -329,7 +329,7 @@ public sealed class ControllerClient(
         var started = time.GetTimestamp();
         while (true)
         {
-            var changes = raft.LeadershipChanges.Current;
+            var changes = raft.LeadershipChanges.Version;
             try
             {
                 if (local is { IsActive: true })
@@ -338,7 +338,7 @@ public sealed class ControllerClient(
                     throw new LeaderUnavailableException("This node is not the active controller.");
                 if (raft.Leader is var leader && leader != NodeId.None && leader != raft.Self.Id)
                 {
-                    using var change = raft.LeadershipChanges.Register(changes + 1, new Abandonment(raft, leader, channel));
+                    using var change = raft.LeadershipChanges.Register(changes, new Abandonment(raft, leader, channel));
                     return await there(leader);
                 }
             }
@@ -351,7 +351,7 @@ public sealed class ControllerClient(
                 throw new LeaderUnavailableException("This node is stopping.");
             if (time.GetElapsedTime(started) >= timeout)
                 throw new LeaderUnavailableException($"No controller answered within {timeout.TotalMilliseconds} ms.");
-            if (await raft.LeadershipChanges.WaitForAsync(changes + 1, Backoff) == WaitOutcome.Closed)
+            if (await raft.LeadershipChanges.WaitAsync(changes, Backoff) == WaitOutcome.Closed)
                 throw new LeaderUnavailableException("This node is stopping.");
         }
     }

@@ -25,7 +25,7 @@ internal sealed class ControllerTakeover(
         var led = LeaderEpoch.None;
         while (!raft.LeadershipChanges.IsClosed)
         {
-            var changes = raft.LeadershipChanges.Current;
+            var changes = raft.LeadershipChanges.Version;
             host.Wake();
             if (raft.IsLeader && raft.LeaderEpoch != led)
             {
@@ -33,7 +33,7 @@ internal sealed class ControllerTakeover(
                 await TakeOverAsync();
             }
 
-            await raft.LeadershipChanges.WaitForAsync(changes + 1, Timeout.InfiniteTimeSpan);
+            await raft.LeadershipChanges.WaitAsync(changes, Timeout.InfiniteTimeSpan);
         }
     }
 

@@ -10,8 +10,8 @@ namespace LogCluster.Node.Controllers;
 /// </summary>
 public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 {
-    private readonly OffsetMonitor _decisions = new(time);
-    private readonly OffsetMonitor _opened = new(time);
+    private readonly AsyncSignal _decisions = new(time);
+    private readonly AsyncSignal _opened = new(time);
     private long _confirmedAt = time.GetTimestamp();
     private volatile bool _isControllerGone;
 
@@ -21,17 +21,17 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>Completes at once, except during the start and after a silence.</summary>
     public ValueTask PassAsync()
     {
-        if (_opened.Current == 0)
-            return WaitAsync(_opened, 1);
+        if (_opened.Version == 0)
+            return WaitAsync(_opened, 0);
         // Read this first, so that a change after the checks ends the wait.
-        var decisions = _decisions.Current;
-        return _isControllerGone || !IsInDoubt ? default : WaitAsync(_decisions, decisions + 1);
+        var decisions = _decisions.Version;
+        return _isControllerGone || !IsInDoubt ? default : WaitAsync(_decisions, decisions);
     }
 
-    private async ValueTask WaitAsync(OffsetMonitor events, long count) => await events.WaitForAsync(count, silenceMax);
+    private async ValueTask WaitAsync(AsyncSignal signal, long seen) => await signal.WaitAsync(seen, silenceMax);
 
     /// <summary>Called when this broker is unfenced for the first time, or stops before that.</summary>
-    public void Open() => _opened.Advance(1);
+    public void Open() => _opened.Set();
 
     /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
     public void OnControllerBack() => _isControllerGone = false;
@@ -43,12 +43,12 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
         Volatile.Write(ref _confirmedAt, sentAt);
         _isControllerGone = false;
         if (!IsInDoubt)
-            _decisions.Advance(_decisions.Current + 1);
+            _decisions.Set();
     }
 
     public void OnControllerGone()
     {
         _isControllerGone = true;
-        _decisions.Advance(_decisions.Current + 1);
+        _decisions.Set();
     }
 }

@@ -29,8 +29,8 @@ internal sealed class LogEndSurvey(
     /// <summary>Ends when no partition is in doubt, or with the leadership. Throws as the commands of the controller do.</summary>
     public async Task RunAsync()
     {
-        var changes = raft.LeadershipChanges.Current;
-        while (raft.IsLeader && raft.LeadershipChanges.Current == changes)
+        var changes = raft.LeadershipChanges.Version;
+        while (raft.IsLeader && raft.LeadershipChanges.Version == changes)
         {
             var image = await host.ExecuteAsync<MetadataImage>((controller, _) => controller.Image);
             if (!image.Topics.Values.Any(topic => topic.Partitions.Values.Any(partition => partition.IsInDoubt)))
@@ -39,7 +39,7 @@ internal sealed class LogEndSurvey(
             foreach (var broker in image.Brokers.Values.Where(broker => broker.IsActive))
                 ends.AddRange(await AskAsync(broker, image));
             await host.ExecuteAsync((controller, _) => controller.ElectByLogs(image, ends));
-            await raft.LeadershipChanges.WaitForAsync(changes + 1, Interval);
+            await raft.LeadershipChanges.WaitAsync(changes, Interval);
         }
     }
 

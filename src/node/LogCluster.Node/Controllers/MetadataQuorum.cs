@@ -278,10 +278,10 @@ public sealed partial class MetadataQuorum : IDisposable
         long changes;
         do
         {
-            changes = Raft.LeadershipChanges.Current;
+            changes = Raft.LeadershipChanges.Version;
             foreach (var address in _peers.OtherControllers())
                 _ = _runtime.Network.AddressesOfAsync(address.Host, CancellationToken.None);
-        } while (await Raft.LeadershipChanges.WaitForAsync(changes + 1, LookUpInterval) != WaitOutcome.Closed);
+        } while (await Raft.LeadershipChanges.WaitAsync(changes, LookUpInterval) != WaitOutcome.Closed);
     }
 
     /// <summary>
@@ -370,10 +370,10 @@ public sealed partial class MetadataQuorum : IDisposable
         {
             if (_clusterEvents is not null)
                 await _clusterEvents.CompareAsync();
-            var changes = Raft.LeadershipChanges.Current;
+            var changes = Raft.LeadershipChanges.Version;
             Raft.Resign();
             // The first change is the resignation, the second the new leader.
-            await Raft.LeadershipChanges.WaitForAsync(changes + 2, TimeSpan.FromMilliseconds(_settings.Quorum.Timers.ElectionTimeoutMs));
+            await Raft.LeadershipChanges.WaitAsync(changes + 1, TimeSpan.FromMilliseconds(_settings.Quorum.Timers.ElectionTimeoutMs));
         }
 
         foreach (var client in _clients)

@@ -42,9 +42,9 @@ internal sealed partial class QuorumEvents(
     {
         while (!raft.IsStopped)
         {
-            var changes = raft.LeadershipChanges.Current;
+            var changes = raft.LeadershipChanges.Version;
             Compare(raft.View());
-            await raft.LeadershipChanges.WaitForAsync(changes + 1, _lostAt is null ? _interval : _silentInterval);
+            await raft.LeadershipChanges.WaitAsync(changes, _lostAt is null ? _interval : _silentInterval);
         }
     }
 

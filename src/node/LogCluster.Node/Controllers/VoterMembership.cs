@@ -87,7 +87,7 @@ internal sealed partial class VoterMembership(
 
     private async Task CheckAfterAsync(TimeSpan period)
     {
-        var outcome = await raft.LeadershipChanges.WaitForAsync(raft.LeadershipChanges.Current + 1, period);
+        var outcome = await raft.LeadershipChanges.WaitAsync(raft.LeadershipChanges.Version, period);
         if (outcome == WaitOutcome.TimedOut && !raft.IsStopped)
             await CheckAsync();
     }

@@ -22,7 +22,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private readonly SamplingTurns _turns = new();
     private readonly LagHistory _lags = new();
     private readonly WallClockWatch _wallClock = new(time);
-    private readonly OffsetMonitor _stop = new(time);
+    private readonly AsyncSignal _stop = new(time);
 
     /// <summary>Null until the broker runs.</summary>
     private volatile GroupSampler? _sampler;
@@ -93,10 +93,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     public async Task RunAsync(GroupSampler sampler)
     {
         _sampler = sampler;
-        while (
-            await _stop.WaitForAsync(long.MaxValue, TimeSpan.FromMilliseconds(windowMs / GroupMemory.SamplesPerWindow))
-            != WaitOutcome.Closed
-        )
+        while (await _stop.DelayAsync(TimeSpan.FromMilliseconds(windowMs / GroupMemory.SamplesPerWindow)) != WaitOutcome.Closed)
         {
             if (await groups.ListGroupsAsync(new()) is { ErrorCode: ErrorCode.None } listed)
                 await JudgeAsync(listed, sampler);

@@ -21,7 +21,7 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
 
     private readonly Lock _lock = new();
     private readonly List<FullDirectory> _full = [];
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
 
     /// <summary>The directories whose disk is full now.</summary>
     public IReadOnlyList<string> Full
@@ -48,7 +48,7 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
             _full.Add(new FullDirectory(directory, now) { LastAt = now });
         }
 
-        _wakes.Advance(_wakes.Current + 1);
+        _wakes.Set();
     }
 
     /// <summary>Runs until <see cref="Stop"/>.</summary>
@@ -56,10 +56,10 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
     {
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             foreach (var full in Known())
                 Check(full);
-            await _wakes.WaitForAsync(wakes + 1, Full.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);
+            await _wakes.WaitAsync(wakes, Full.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);
         }
     }
 

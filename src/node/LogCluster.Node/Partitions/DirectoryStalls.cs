@@ -17,7 +17,7 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     private static readonly TimeSpan IntervalMin = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan IntervalMax = TimeSpan.FromMinutes(1);
 
-    private readonly OffsetMonitor _stop = new(time);
+    private readonly AsyncSignal _stop = new(time);
     private volatile string[] _stalled = [];
 
     /// <summary>A sentence for each directory whose disk does not answer. From any thread.</summary>
@@ -29,7 +29,7 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     public async Task RunAsync(Action<bool> looked)
     {
         var interval = TimeSpan.FromTicks(Math.Clamp(limit.Ticks / LooksPerLimit, IntervalMin.Ticks, IntervalMax.Ticks));
-        while (await _stop.WaitForAsync(1, interval) == WaitOutcome.TimedOut)
+        while (await _stop.DelayAsync(interval) == WaitOutcome.TimedOut)
         {
             string[] stalled =
             [

@@ -14,15 +14,15 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     /// <summary>The time until the next attempt while the disk is full, or no file can be opened.</summary>
     private static readonly TimeSpan FullInterval = TimeSpan.FromMilliseconds(100);
 
-    private readonly OffsetMonitor _syncs = new(runtime.Time);
-    private readonly OffsetMonitor _bypasses = new(runtime.Time);
-    private readonly OffsetMonitor _upkeeps = new(runtime.Time);
+    private readonly AsyncSignal _syncs = new(runtime.Time);
+    private readonly AsyncSignal _bypasses = new(runtime.Time);
+    private readonly AsyncSignal _upkeeps = new(runtime.Time);
 
     public void Start()
     {
-        directory.Journal.EntryAdded = () => _syncs.Advance(_syncs.Current + 1);
-        directory.Journal.Bypass.FlushDue = () => _bypasses.Advance(_bypasses.Current + 1);
-        directory.Journal.MaintenanceDue = () => _upkeeps.Advance(_upkeeps.Current + 1);
+        directory.Journal.EntryAdded = () => _syncs.Set();
+        directory.Journal.Bypass.FlushDue = () => _bypasses.Set();
+        directory.Journal.MaintenanceDue = () => _upkeeps.Set();
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
             {
                 var hasRoom = directory.Journal.TrySync();
@@ -47,19 +47,19 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     }
 
     /// <param name="turn">Returns the time after which the next turn is due without a wake-up.</param>
-    private async Task RunAsync(OffsetMonitor wakes, Func<TimeSpan> turn)
+    private async Task RunAsync(AsyncSignal wakes, Func<TimeSpan> turn)
     {
         while (!wakes.IsClosed)
         {
-            var known = wakes.Current;
+            var known = wakes.Version;
             try
             {
                 var pause = turn();
 
                 // Loops that always have work must not keep all threads of the pool from timers and state machines.
-                if (wakes.Current > known)
+                if (wakes.Version > known)
                     await Task.Yield();
-                await wakes.WaitForAsync(known + 1, pause);
+                await wakes.WaitAsync(known, pause);
             }
             catch (IOException) when (directory.IsOffline)
             {

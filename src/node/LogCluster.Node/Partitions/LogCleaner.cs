@@ -31,7 +31,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     private readonly ILogger _logger = runtime.Logging.Of(LogArea.Storage);
 
     /// <summary>Advances when the settings change or a compaction ends.</summary>
-    private readonly OffsetMonitor _wakes = new(runtime.Time);
+    private readonly AsyncSignal _wakes = new(runtime.Time);
 
     /// <summary>Belongs to the loop.</summary>
     private readonly List<Task> _compactions = [];
@@ -72,17 +72,17 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     private void Wake()
     {
         lock (_lock)
-            _wakes.Advance(_wakes.Current + 1);
+            _wakes.Set();
     }
 
     private ValueTask<WaitOutcome> PauseAsync(long knownWakes, double pauseMs) =>
-        _wakes.WaitForAsync(knownWakes + 1, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
+        _wakes.WaitAsync(knownWakes, TimeSpan.FromMilliseconds(Math.Clamp(pauseMs, 1, PauseMsMax)));
 
     private async Task RunAsync()
     {
         while (!_stop.IsCancellationRequested)
         {
-            var known = _wakes.Current;
+            var known = _wakes.Version;
             _compactions.RemoveAll(compaction => compaction.IsCompleted);
             if (TakeNext() is var (partition, range))
                 _compactions.Add(TryCompactAsync(partition, range));
@@ -235,7 +235,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         while (true)
         {
             _stop.Token.ThrowIfCancellationRequested();
-            var known = _wakes.Current;
+            var known = _wakes.Version;
             var bytesPerSecond = live.Current.LogCleanerIoMaxBytesPerSecond;
             lock (_lock)
                 bytesPerSecond /= _busy.Count;

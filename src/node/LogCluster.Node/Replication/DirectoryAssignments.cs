@@ -22,7 +22,7 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
 
     private readonly Lock _lock = new();
     private readonly SortedDictionary<(Uuid TopicId, int Partition), Uuid> _wanted = [];
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
 
     /// <param name="directory">
     /// The replica's directory. <see cref="DirectoryIds.Lost"/> makes the controller remove the replica from leadership and ISR.
@@ -34,7 +34,7 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
             return;
         lock (_lock)
             _wanted[(topicId, partition)] = directory;
-        _wakes.Advance(_wakes.Current + 1);
+        _wakes.Set();
     }
 
     /// <summary>Runs until <see cref="Stop"/>.</summary>
@@ -42,12 +42,12 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
     {
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             var batch = NextBatch();
             if (batch.Count == 0)
-                await _wakes.WaitForAsync(wakes + 1, Timeout.InfiniteTimeSpan);
+                await _wakes.WaitAsync(wakes, Timeout.InfiniteTimeSpan);
             else if (!await SendAsync(controller, batch))
-                await _wakes.WaitForAsync(long.MaxValue, RetryInterval);
+                await _wakes.DelayAsync(RetryInterval);
         }
     }
 

@@ -29,7 +29,7 @@ public sealed partial class DirectoryMoves(
     /// <summary>The time until a new directory that the controller did not store is reported again.</summary>
     private static readonly TimeSpan AssignmentInterval = TimeSpan.FromSeconds(5);
 
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
 
     /// <summary>When the controller was last notified of the new directory of a replica. Used by the loop only.</summary>
     private readonly Dictionary<(PartitionLog Log, LogDirectory Target), long> _assignedAt = [];
@@ -53,7 +53,7 @@ public sealed partial class DirectoryMoves(
                 AssignCurrent(partition);
         }
 
-        _wakes.Advance(_wakes.Current + 1);
+        _wakes.Set();
     }
 
     /// <summary>Corrects the metadata, which may already name the target of a cancelled move.</summary>
@@ -67,7 +67,7 @@ public sealed partial class DirectoryMoves(
     {
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             var moves = directories.Moves;
             if (moves.Count == 0)
                 _assignedAt.Clear();
@@ -76,7 +76,7 @@ public sealed partial class DirectoryMoves(
             if (hasAdvanced)
                 await Task.Yield();
             else
-                await _wakes.WaitForAsync(wakes + 1, moves.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);
+                await _wakes.WaitAsync(wakes, moves.Count > 0 ? CheckInterval : Timeout.InfiniteTimeSpan);
         }
     }
 

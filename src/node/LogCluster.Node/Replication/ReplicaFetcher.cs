@@ -42,7 +42,7 @@ internal sealed partial class ReplicaFetcher(
 
     private readonly Lock _lock = new();
     private readonly List<(Partition Partition, LeaderEpoch? Epoch)> _assignments = [];
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
     private readonly Dictionary<TopicIdPartition, FollowedPartition> _followed = [];
     private readonly PartitionQueue _outdated = new();
     private readonly List<Partition> _unsynced = [];
@@ -79,14 +79,14 @@ internal sealed partial class ReplicaFetcher(
     {
         lock (_lock)
             _assignments.Add((partition, epoch));
-        _wakes.Advance(_wakes.Current + 1);
+        _wakes.Set();
     }
 
     private async Task RunAsync()
     {
         while (!_isStopping)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             ApplyAssignments();
             // Without partitions nothing shows when the source is back.
             if (_followed.Count == 0)
@@ -95,7 +95,7 @@ internal sealed partial class ReplicaFetcher(
             // Read once: if it passed between two looks, the fetcher would wait without an end.
             var left = _backoff.Left;
             if (_session.Count == 0 || left > TimeSpan.Zero)
-                await _wakes.WaitForAsync(wakes + 1, left > TimeSpan.Zero ? left : pause);
+                await _wakes.WaitAsync(wakes, left > TimeSpan.Zero ? left : pause);
             else
                 await FetchAsync(wakes, pause);
         }
@@ -221,7 +221,7 @@ internal sealed partial class ReplicaFetcher(
         finally
         {
             fetch.IsAnswered = true;
-            _wakes.Advance(_wakes.Current + 1);
+            _wakes.Set();
         }
     }
 
@@ -237,10 +237,10 @@ internal sealed partial class ReplicaFetcher(
     {
         while (!_session.IsFull)
         {
-            await _wakes.WaitForAsync(wakes + 1, pause);
+            await _wakes.WaitAsync(wakes, pause);
             if (_isStopping || underWay.IsAnswered)
                 break;
-            wakes = _wakes.Current;
+            wakes = _wakes.Version;
             ApplyAssignments();
             pause = UpdateSession(onlyNew: true);
             if (_session.HasChanges)

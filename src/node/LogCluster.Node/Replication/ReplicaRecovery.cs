@@ -40,7 +40,7 @@ internal sealed partial class ReplicaRecovery(
     private readonly Lock _lock = new();
     private readonly SortedDictionary<(Uuid TopicId, int Partition), (Partition Partition, long FailedAt)> _failed = [];
     private readonly SortedDictionary<(Uuid TopicId, int Partition), long> _withdrawnAt = [];
-    private readonly OffsetMonitor _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(time);
 
     /// <summary>Damaged replicas whose copy has to wait for space. Only <see cref="RepairAsync(PartitionTable)"/> uses it.</summary>
     private readonly HashSet<(Uuid TopicId, int Partition)> _withoutRoom = [];
@@ -64,7 +64,7 @@ internal sealed partial class ReplicaRecovery(
         else if (!isKnown)
             failures.Report(FailureDomain.Partition, partition.TopicPartition.ToString(), reason);
         if (!isKnown || wasQuiet)
-            _wakes.Advance(_wakes.Current + 1);
+            _wakes.Set();
     }
 
     private void ReportDamage(Partition partition, Exception reason)
@@ -85,7 +85,7 @@ internal sealed partial class ReplicaRecovery(
         var missing = 0;
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             foreach (var (partition, failedAt) in Failed())
             {
                 if (TryFinish(partition, failedAt, partitions))
@@ -98,7 +98,7 @@ internal sealed partial class ReplicaRecovery(
             missing = left.Count;
             foreach (var (topicId, partition, placed) in left)
                 Withdraw((topicId, partition), placed.InSyncReplicas.Length, placed.InSyncReplicas.Contains(self), WithdrawalInterval);
-            await _wakes.WaitForAsync(wakes + 1, CheckInterval);
+            await _wakes.WaitAsync(wakes, CheckInterval);
         }
     }
 
@@ -112,7 +112,7 @@ internal sealed partial class ReplicaRecovery(
         var pauses = new Dictionary<(Partition Partition, LeaderEpoch Epoch), Backoff>();
         while (!_wakes.IsClosed)
         {
-            var wakes = _wakes.Current;
+            var wakes = _wakes.Version;
             var failed = Failed();
             if (failed.Count == 0)
                 pauses.Clear();
@@ -127,7 +127,7 @@ internal sealed partial class ReplicaRecovery(
                     pause.OnFailure();
             }
 
-            await _wakes.WaitForAsync(wakes + 1, CheckInterval);
+            await _wakes.WaitAsync(wakes, CheckInterval);
         }
     }
 
