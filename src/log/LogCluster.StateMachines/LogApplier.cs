@@ -247,22 +247,18 @@ internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine)
 /// </summary>
 internal sealed class ReloadBackoff
 {
-    private const int FirstMs = 100;
-
-    private const int LongestMs = 10_000;
+    private static readonly Backoff Backoff = Backoff.FromMs(100, 10_000);
 
     /// <summary>A host that ran for this long has recovered: its next pause is the shortest again.</summary>
     private const int RecoveredAfterMs = 60_000;
 
-    private int _nextMs = FirstMs;
+    private int _failureCount;
     private long _endMs;
 
     public void Begin(long monotonicMs)
     {
-        if (monotonicMs - _endMs > RecoveredAfterMs)
-            _nextMs = FirstMs;
-        _endMs = monotonicMs + _nextMs;
-        _nextMs = Math.Min(_nextMs * 2, LongestMs);
+        _failureCount = monotonicMs - _endMs > RecoveredAfterMs ? 1 : _failureCount + 1;
+        _endMs = monotonicMs + Backoff.DelayMsAfter(_failureCount);
     }
 
     public int RemainingMs(long monotonicMs) => (int)Math.Max(0, _endMs - monotonicMs);

@@ -1,4 +1,5 @@
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -78,7 +79,7 @@ public sealed record QueueSettings
         deliveryCount == 0 ? 0
         : RetryDelay is { } declared ? declared.MsAfter(deliveryCount, hasFailed: true)
         : BackoffMs == 0 ? 0
-        : (long)Math.Min(BackoffMs * Math.Pow(2, deliveryCount - 1), Math.Max(BackoffMs, BackoffMaxMs));
+        : Backoff.FromMs(BackoffMs, Math.Max(BackoffMs, BackoffMaxMs)).DelayMsAfter(deliveryCount);
 
     /// <summary>The settings of a share group.</summary>
     /// <param name="declaration">Null unless the group is the state of a declared queue.</param>

@@ -51,7 +51,7 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
             if (shards.TrueForAll(keys => keys is []))
                 pause = Timeout.InfiniteTimeSpan;
             else
-                pause = hasChanged ? FirstPause : TimeSpan.FromTicks(Math.Min(2 * pause.Ticks, PauseMax.Ticks));
+                pause = hasChanged ? FirstPause : new Backoff(FirstPause, PauseMax).Next(pause);
         }
     }
 

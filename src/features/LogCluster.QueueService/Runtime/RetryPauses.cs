@@ -1,3 +1,5 @@
+using LogCluster.Core.Waiting;
+
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>
@@ -9,6 +11,10 @@ internal static class RetryPauses
     public const int LongestMs = 1_000;
     private const int ShortMs = 200;
 
+    private static readonly Backoff DuringFailover = Backoff.FromMs(2, ShortMs);
+
     public static int After(int pauseMs) =>
-        pauseMs < ShortMs ? Math.Clamp(2 * pauseMs, 2, ShortMs) : Math.Min(pauseMs * 11 / 10, LongestMs);
+        pauseMs < ShortMs
+            ? (int)DuringFailover.Next(TimeSpan.FromMilliseconds(pauseMs)).TotalMilliseconds
+            : Math.Min(pauseMs * 11 / 10, LongestMs);
 }

@@ -237,7 +237,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         {
             log.HasCopyFailed = true;
             var count = _failures.Count;
-            _failures = new(count + 1, MonotonicMs + Math.Min(PauseMsMin << Math.Min(count, 10), Math.Min(IntervalMs, PauseMsMax)));
+            _failures = new(count + 1, MonotonicMs + Backoff.FromMs(PauseMsMin, Math.Min(IntervalMs, PauseMsMax)).DelayMsAfter(count + 1));
             throw;
         }
     }

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using LogCluster.Core.Waiting;
 
 namespace LogCluster.Storage.Disk;
 
@@ -74,7 +75,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
     /// <summary>Runs a call that needs a file descriptor. The caller must not hold the lock of a file.</summary>
     internal TResult WithHandle<TResult>(Func<TResult> call)
     {
-        for (var (attempt, pauseMs) = (1, 1); ; (attempt, pauseMs) = (attempt + 1, Math.Min(2 * pauseMs, PauseMsMax)))
+        for (var attempt = 1; ; attempt++)
         {
             try
             {
@@ -94,7 +95,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
             lock (_sync)
                 CloseIdleDownTo(_openCount - ClosedPerAttempt);
             if (attempt > 1)
-                Inner.WaitForHandles(TimeSpan.FromMilliseconds(pauseMs));
+                Inner.WaitForHandles(TimeSpan.FromMilliseconds(Backoff.FromMs(1, PauseMsMax).DelayMsAfter(attempt)));
         }
     }
 

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
@@ -114,7 +115,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     {
         try
         {
-            for (var pause = firstPause; ; pause = pause * 2 < pauseMax ? pause * 2 : pauseMax)
+            for (var pause = firstPause; ; pause = new Backoff(firstPause, pauseMax).Next(pause))
             {
                 var isDone = await attempt();
                 if (isDone)

@@ -5,7 +5,7 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Replication;
 
 /// <summary>A partition that a fetcher follows under one leader epoch. Belongs to the fetcher.</summary>
-internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, Backoff backoff)
+internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, RetryTimer backoff)
 {
     private volatile bool _isSeekingBucket;
 
@@ -14,7 +14,7 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
     /// <summary>Under another epoch the partition gets another assignment, maybe to another fetcher.</summary>
     public LeaderEpoch Epoch => epoch;
 
-    public Backoff Backoff => backoff;
+    public RetryTimer Backoff => backoff;
 
     /// <summary>The offset of the last fetch, answered or not.</summary>
     public long FetchOffset { get; set; } = -1;

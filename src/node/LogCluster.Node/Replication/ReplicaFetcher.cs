@@ -47,7 +47,7 @@ internal sealed partial class ReplicaFetcher(
     private readonly PartitionQueue _outdated = new();
     private readonly List<Partition> _unsynced = [];
     private readonly FetcherSession _session = new();
-    private readonly Backoff _backoff = new(time, settings.BackoffMax);
+    private readonly RetryTimer _backoff = new(time, settings.BackoffMax);
     private volatile bool _isStopping;
 
     /// <summary>Set from the first failed fetch to the next response.</summary>
@@ -109,7 +109,7 @@ internal sealed partial class ReplicaFetcher(
             {
                 var key = new TopicIdPartition(partition.TopicId, partition.TopicPartition.Partition);
                 if (epoch is { } known)
-                    _followed[key] = new FollowedPartition(partition, known, new Backoff(time, settings.BackoffMax));
+                    _followed[key] = new FollowedPartition(partition, known, new RetryTimer(time, settings.BackoffMax));
                 else
                     _followed.Remove(key);
                 _outdated.Add(key);

@@ -109,7 +109,7 @@ internal sealed partial class ReplicaRecovery(
     public async Task RepairAsync(PartitionTable partitions)
     {
         // The leader's copy may be damaged, too. The next leader gets a request at once.
-        var pauses = new Dictionary<(Partition Partition, LeaderEpoch Epoch), Backoff>();
+        var pauses = new Dictionary<(Partition Partition, LeaderEpoch Epoch), RetryTimer>();
         while (!_wakes.IsClosed)
         {
             var wakes = _wakes.Version;
@@ -122,7 +122,7 @@ internal sealed partial class ReplicaRecovery(
                     continue;
                 var key = (partition, partition.Leadership.Epoch);
                 if (!pauses.TryGetValue(key, out var pause))
-                    pauses[key] = pause = new Backoff(time, PostponedMax);
+                    pauses[key] = pause = new RetryTimer(time, PostponedMax);
                 if (pause.Left == TimeSpan.Zero && await RepairAsync(partition, partitions) == RepairOutcome.Postponed)
                     pause.OnFailure();
             }

@@ -1,3 +1,5 @@
+using LogCluster.Core.Waiting;
+
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
@@ -19,7 +21,7 @@ public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : 
     public async Task RunAsync(string name, Func<Task> loop)
     {
         failures.Expect(FailureDomain.BackgroundLoop, name);
-        var backoff = new Backoff(time, PauseMax);
+        var backoff = new RetryTimer(time, PauseMax);
         while (true)
         {
             var started = time.GetTimestamp();
@@ -62,15 +64,13 @@ public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : 
 }
 
 /// <summary>
-/// Pauses that double with each failure. The first retry comes soon, as most failures end with the election of a leader. Belongs to one
-/// loop.
+/// Tracks the time until the next retry after consecutive failures. Belongs to one loop.
 /// </summary>
-internal sealed class Backoff(TimeProvider time, TimeSpan max)
+internal sealed class RetryTimer(TimeProvider time, TimeSpan max)
 {
     /// <summary>The first pause: about the time in which a new leader learns that it is one.</summary>
     private static readonly TimeSpan First = TimeSpan.FromMilliseconds(25);
 
-    private TimeSpan _next = First;
     private long _since;
     private TimeSpan _pause;
 
@@ -89,9 +89,8 @@ internal sealed class Backoff(TimeProvider time, TimeSpan max)
     public void OnFailure()
     {
         _since = time.GetTimestamp();
-        _pause = _next < max ? _next : max;
-        _next = _pause * 2;
+        _pause = new Backoff(First, max).Next(_pause);
     }
 
-    public void OnSuccess() => (_next, _pause) = (First, TimeSpan.Zero);
+    public void OnSuccess() => _pause = TimeSpan.Zero;
 }

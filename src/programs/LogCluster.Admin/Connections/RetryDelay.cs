@@ -1,13 +1,14 @@
+using LogCluster.Core.Waiting;
+
 namespace LogCluster.Admin.Connections;
 
 /// <summary>Waits between retries, longer each time, until the time for all of them is over. Create one for each operation.</summary>
 public sealed class RetryDelay(TimeProvider time, TimeSpan timeout)
 {
-    private static readonly TimeSpan First = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan Longest = TimeSpan.FromSeconds(1);
+    private static readonly Backoff Backoff = Backoff.FromMs(20, 1_000);
 
     private readonly long _started = time.GetTimestamp();
-    private TimeSpan _next = First;
+    private TimeSpan _next = Backoff.First;
 
     /// <summary>True when there is no time left for another retry.</summary>
     public bool IsOver => time.GetElapsedTime(_started) + _next > timeout;
@@ -15,6 +16,6 @@ public sealed class RetryDelay(TimeProvider time, TimeSpan timeout)
     public async Task WaitAsync()
     {
         await Task.Delay(_next, time);
-        _next = _next * 2 < Longest ? _next * 2 : Longest;
+        _next = Backoff.Next(_next);
     }
 }
