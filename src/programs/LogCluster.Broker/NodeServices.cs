@@ -69,8 +69,8 @@ internal sealed class NodeServices
         foreach (var producer in new[] { replicas.Queues.Parts.Services.Producer, replicas.Exchanges.Producer })
             producer.Open(ProduceOver, new(context));
 
-        replicas.Tiering?.Open(ProduceOver, Topics, settings.MakesItsOwnCluster);
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
+        replicas.Tiering?.Open(ProduceOver, Topics, Gate, settings.MakesItsOwnCluster);
         replicas.Replication.UseGate(Gate);
         Listeners = new(runtime, Gate, Quotas);
         replicas.Schemas.Open(

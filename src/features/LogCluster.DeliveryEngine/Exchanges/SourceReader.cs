@@ -4,6 +4,7 @@ using LogCluster.DeliveryEngine.Routing;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Records;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Records;

@@ -1,9 +1,8 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
-using LogCluster.Core.Waiting;
-using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Records;
 using LogCluster.Records;
 
@@ -16,14 +15,13 @@ namespace LogCluster.Tiering.Segments;
 /// <param name="findOrCreateTopic">Returns the topic; null if it cannot be created now.</param>
 public sealed class SegmentCatalog(
     InternalConsumer consumer,
+    FencingGate gate,
     ProduceRouter writes,
     Func<MetadataImage> image,
     Func<Task<TopicImage?>> findOrCreateTopic,
     TimeProvider time
 )
 {
-    private static int FetchBytes => Knob.Of(1 << 20);
-
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Shard> _shards = [];
 
@@ -67,109 +65,38 @@ public sealed class SegmentCatalog(
     private Shard ShardAt(TopicImage topic, int index)
     {
         lock (_lock)
-            return _shards.TryGetValue(new(topic.Id, index), out var known) ? known : _shards[new(topic.Id, index)] = new(topic.Id, index);
+            return _shards.TryGetValue(new(topic.Id, index), out var known)
+                ? known
+                : _shards[new(topic.Id, index)] = new(topic.Id, index, consumer, gate, time);
     }
 
-    /// <summary>Callers that wait together share one read.</summary>
-    private async Task<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>> RefreshAsync(Shard shard)
-    {
-        var calledAfter = shard.ReadCount;
-        using var turn = await shard.Turn.AcquireAsync();
-        if (shard.ReadCount == calledAfter)
-        {
-            shard.ReadCount++;
-            shard.IsCurrent = false;
-            shard.IsCurrent = await TryCatchUpAsync(shard);
-        }
+    private static async Task<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>> RefreshAsync(Shard shard) =>
+        await shard.RefreshAsync() ?? throw new IOException($"{shard.Source} cannot be read");
 
-        return shard.IsCurrent ? shard.Published! : throw new IOException($"{shard.Source} cannot be read");
-    }
-
-    private async Task<bool> TryCatchUpAsync(Shard shard)
-    {
-        if (await consumer.FindHighWatermarkAsync(shard.Source) is not { } endOffset)
-            return false;
-        while (shard.NextOffset != endOffset)
-        {
-            var before = shard.NextOffset;
-            var fetched = await consumer.FetchAsync(shard.Source, shard.TopicId, before, shard.LastEpoch, FetchBytes);
-            if (fetched.Diverging is not null)
-                shard.Reset();
-            else if (fetched.Error == ErrorCode.OffsetOutOfRange && fetched.LogStartOffset > before)
-                shard.NextOffset = fetched.LogStartOffset;
-            else if (fetched.Error == ErrorCode.None)
-                shard.Apply(fetched.Bytes, endOffset, time.MonotonicMs());
-            if (fetched.Error == ErrorCode.None && shard.NextOffset > endOffset)
-                break;
-            if (shard.NextOffset == before)
-                return false;
-        }
-
-        shard.Publish();
-        return true;
-    }
-
-    /// <summary>One partition of the topic. Only the holder of <see cref="Turn"/> changes it.</summary>
-    private sealed class Shard(Uuid topicId, int index)
+    /// <summary>The view of one partition of the metadata topic.</summary>
+    private sealed class Shard(Uuid topicId, int index, InternalConsumer consumer, FencingGate gate, TimeProvider time)
+        : MaterializedView<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>>(
+            new(InternalTopic.RemoteLogMetadata.Name, index),
+            consumer,
+            gate,
+            time
+        )
     {
         private readonly ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>.Builder _partitions =
             ImmutableSortedDictionary.CreateBuilder<TopicIdPartition, PartitionSegments>();
 
-        private volatile ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>? _published;
-        private volatile int _readCount;
+        protected override Uuid? TopicId => topicId;
 
-        public AsyncLock Turn { get; } = new();
+        protected override void Clear() => _partitions.Clear();
 
-        public Uuid TopicId => topicId;
+        protected override ImmutableSortedDictionary<TopicIdPartition, PartitionSegments> Build(long nextOffset) =>
+            _partitions.ToImmutable();
 
-        public TopicPartition Source => new(InternalTopic.RemoteLogMetadata.Name, index);
-
-        /// <summary>Null until it has been read to its end: half a list would hide segments.</summary>
-        public ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>? Published => _published;
-
-        /// <summary>The number of reads that have begun.</summary>
-        public int ReadCount
+        protected override void Apply(in RecordView record)
         {
-            get => _readCount;
-            set => _readCount = value;
-        }
-
-        /// <summary>The last read has reached the end.</summary>
-        public bool IsCurrent { get; set; }
-
-        public long NextOffset { get; set; }
-
-        public LeaderEpoch LastEpoch { get; private set; } = LeaderEpoch.None;
-
-        public void Publish() => _published = _partitions.ToImmutable();
-
-        public void Reset()
-        {
-            _partitions.Clear();
-            (NextOffset, LastEpoch) = (0, LeaderEpoch.None);
-        }
-
-        public void Apply(ReadOnlySpan<byte> batches, long endOffset, long monotonicMs)
-        {
-            foreach (var batch in new RecordBatchEnumerator(batches))
-            {
-                if (!batch.IsCrcValid() || NextOffset >= endOffset)
-                    return;
-                using var records = new RecordReader(batch);
-                while (!batch.Header.IsControl && records.MoveNext())
-                {
-                    if (records.Current.Offset >= NextOffset)
-                        Apply(records.Current.Value.Span.ToArray(), monotonicMs);
-                }
-
-                (NextOffset, LastEpoch) = (batch.Header.NextOffset, batch.Header.LeaderEpoch);
-            }
-        }
-
-        private void Apply(byte[] value, long monotonicMs)
-        {
+            var value = record.Value.Span.ToArray();
             if (
-                RemoteRecords.Apply(value, id => _partitions.GetValueOrDefault(id, PartitionSegments.None), monotonicMs)
+                RemoteRecords.Apply(value, id => _partitions.GetValueOrDefault(id, PartitionSegments.None), MonotonicMs)
                 is var (id, segments)
             )
                 _partitions[id] = segments;

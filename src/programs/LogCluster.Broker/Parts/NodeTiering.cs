@@ -41,11 +41,12 @@ internal sealed class NodeTiering : INodePart, IDisposable
     }
 
     /// <param name="isOnlyNode">No other node is configured, so the list of segments gets no more replicas than there are brokers.</param>
-    public void Open(Func<LeaderRouter, ProduceRouter> produceOver, TopicService topics, bool isOnlyNode)
+    public void Open(Func<LeaderRouter, ProduceRouter> produceOver, TopicService topics, FencingGate gate, bool isOnlyNode)
     {
         var runtime = _node.Runtime;
         var catalog = new SegmentCatalog(
             new(_node.Partitions, _router),
+            gate,
             produceOver(_router),
             () => _node.Replication.Image,
             () => FindOrCreateTopicAsync(topics, isOnlyNode),

@@ -5,7 +5,7 @@ using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 
-namespace LogCluster.DeliveryEngine.Shipping;
+namespace LogCluster.Node.Records;
 
 /// <summary>Reads the committed records of any partition from inside the cluster. Thread-safe.</summary>
 public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter router)
@@ -58,6 +58,10 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
             },
             unreachable: null
         );
+
+    /// <summary>Returns whether this node leads the partition without a leader lease from its followers.</summary>
+    internal bool LeadsWithoutLease(TopicPartition source) =>
+        partitions.Find(source.Topic, source.Partition) is { IsLeader: true, HasLeaderLease: false };
 
     /// <summary>Where a leader epoch ends in the log; null if the leader does not respond.</summary>
     private Task<OffsetAndEpoch?> FindEndAsync(TopicPartition source, LeaderEpoch epoch) =>
