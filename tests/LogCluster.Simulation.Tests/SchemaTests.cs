@@ -1,10 +1,18 @@
 using LogCluster.Simulation.Registrations;
+using Xunit.Abstractions;
 
 namespace LogCluster.Simulation.Tests;
 
-public sealed class SchemaTests
+public sealed class SchemaTests(ITestOutputHelper output)
 {
     private const int Seeds = 8;
+
+    public static TheoryData<string> Bugs => [.. SchemaScenario.Bugs];
+
+    [Theory]
+    [MemberData(nameof(Bugs))]
+    public void An_injected_registry_bug_is_caught(string bug) =>
+        MistakeHunt.Catch($"schemas/{bug}", seed => SchemaScenario.Run(seed, bug), output, seed => SchemaScenario.Run(seed));
 
     [Fact]
     public void Registrations_that_race_a_fail_over_keep_their_ids_and_are_found_at_once()

@@ -167,7 +167,9 @@ public sealed class RegistryService
     private static bool IsUnconfirmed(RegistryReply reply) => reply.Body.Span.SequenceEqual(Unconfirmed.Body.Span);
 
     private async Task<RegistryState?> ReadNewestAsync() =>
-        await _writer.IsTopicAbsentAsync() ? new StateBuilder().Build(nextOffset: 0) : await _copy.RefreshAsync();
+        !_node.Failpoints.RefreshesBeforeReading && _copy.Published is { } cached ? cached
+        : await _writer.IsTopicAbsentAsync() ? new StateBuilder().Build(nextOffset: 0)
+        : await _copy.RefreshAsync();
 
     private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
         new(call, new(_node.Authorizer, caller, AuditName), state, _parsed);
@@ -220,7 +222,7 @@ public sealed class RegistryService
         var (context, reply) = (decided?.Context, decided?.Reply ?? Unconfirmed);
         var isCommitted = await _writer.TryCommitAsync(state =>
         {
-            if (context?.State != state)
+            if (context is null || (context.State != state && _node.Failpoints.ReevaluatesOnLatestState))
             {
                 context = Open(caller, call, state);
                 reply = RegistryApi.Decide(context);

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Protocol;
 using LogCluster.Rules;
+using LogCluster.SchemaRegistry.Log;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Scenarios;
@@ -16,12 +17,22 @@ public static class SchemaScenario
 {
     private const int ClientCount = 4;
 
-    public static SimulationResult Run(int seed, bool keepTrace = false)
+    private static readonly SortedDictionary<string, RegistryFailpoints> Injected = new(StringComparer.Ordinal)
+    {
+        ["confirms-before-the-commit"] = new() { WaitsForCommit = false },
+        ["decides-on-a-stale-state"] = new() { ReevaluatesOnLatestState = false },
+        ["reads-without-refreshing"] = new() { RefreshesBeforeReading = false },
+    };
+
+    public static IEnumerable<string> Bugs => Injected.Keys;
+
+    /// <summary>Runs one seed, with one of the <see cref="Bugs"/> or with none.</summary>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
         var (world, ledger) = (new SimulatedWorld(seed) { KeepTrace = keepTrace }, new Ledger());
         var workload = MessageScenario.Create(
             world,
-            new(),
+            new() { Registry = bug is null ? RegistryFailpoints.Right : Injected[bug] },
             ["plain"],
             excluded: [],
             (RegistryCall.ListenerKey, ":8081"),

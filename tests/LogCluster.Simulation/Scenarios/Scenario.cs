@@ -42,7 +42,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
-        new("schemas", (seed, _, keepTrace) => SchemaScenario.Run(seed, keepTrace), []),
+        new("schemas", SchemaScenario.Run, [.. SchemaScenario.Bugs]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];
 

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Rules;
 using LogCluster.SchemaRegistry.State;
@@ -69,6 +70,9 @@ internal sealed class Deletion(CallContext call, string given)
                 $"One or more references exist to {name}"
                     + (call.Sees(referrer.Subject) ? $", such as from version {referrer.Version} of {referrer.Subject}." : ".")
             );
+        // A permanent deletion removes only soft-deleted versions, and the batch that removes them retires their ids.
+        Invariant.Check(!_isPermanent || versions.TrueForAll(version => version.IsDeleted));
+        Invariant.Check(versions.TrueForAll(version => version.Subject == _subject && version.Keys.Length > 0));
         if (_isPermanent)
             call.Write(
                 $"permanently deleted {name}",

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
@@ -69,6 +70,10 @@ internal sealed class Registration
         if ((number ?? next) < 1 || (id is null && (number ?? next) != next))
             throw NotPermitted("The version is not one more than the previous version.");
         var schema = id is null ? Admit(live, all) : Import(id.Value, number ?? next);
+        // An id never gets a second meaning, and only an import may fill an old id or version.
+        Invariant.Check(State.Ids.GetValueOrDefault(schema.Id) is not { } uses || uses.Schema.Source == schema.Source);
+        Invariant.Check(id is not null || State.Ids.ContainsKey(schema.Id) || schema.Id > State.HighestId);
+        Invariant.Check(id is not null || State.Find(_subject, next) is null);
         var record = RegistryRecords.Register(_subject, number ?? next, schema);
         if (record.SizeBytesMax > RecordBytesMax)
             throw new RefusedCallException(RegistryError.SchemaTooLarge, $"The schema takes more than {RecordBytesMax} bytes.");

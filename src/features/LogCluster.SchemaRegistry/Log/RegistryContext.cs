@@ -33,6 +33,8 @@ public sealed record RegistryContext(
     bool IsOnlyNode
 )
 {
+    public RegistryFailpoints Failpoints { get; init; } = RegistryFailpoints.Right;
+
     internal static TopicPartition Source => new(RegistryCall.Topic, 0);
 
     internal TopicImage? Topic => Metadata.Current.FindTopic(RegistryCall.Topic);

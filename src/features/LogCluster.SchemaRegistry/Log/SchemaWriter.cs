@@ -107,6 +107,8 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
             return false;
         }
 
+        if (!node.Failpoints.WaitsForCommit)
+            return true;
         return await partition.Producing.WaitForReplicasAsync(
                 new(ErrorCode.None, null, endOffset, endOffset + batch.RecordCount - 1, -1, -1) { LeaderEpoch = epoch },
                 CommitMax

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text.Json;
+using LogCluster.Core;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
 
@@ -192,5 +193,6 @@ internal sealed class StateBuilder
     {
         _foreignCount += isForeign ? sign : 0;
         _sizeBytes += sign * MemoryOf(valueBytes);
+        Invariant.Check(_foreignCount >= 0 && _sizeBytes >= 0);
     }
 }

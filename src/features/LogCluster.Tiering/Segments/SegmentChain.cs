@@ -26,6 +26,7 @@ public sealed class SegmentChain
                 _wholeEnds.Add(segment.EndOffset);
             if (extent.EndOffset <= extent.FromOffset)
                 continue;
+            Invariant.Check(extent.EndOffset <= segment.EndOffset);
             _extents.Add(extent);
             coveredTo = extent.EndOffset;
         }

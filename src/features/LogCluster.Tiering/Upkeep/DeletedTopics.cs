@@ -100,6 +100,7 @@ internal sealed class DeletedTopics(TieringServices services)
     /// <summary>A partition whose objects cannot be deleted holds up no other.</summary>
     private async Task DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
     {
+        Invariant.Check(deleted.IsTopicDeleted);
         foreach (var segment in deleted.ById.Values.Where(one => one.State != SegmentState.CopyStarted || one.SeenMs < abandonedBeforeMs))
         {
             try

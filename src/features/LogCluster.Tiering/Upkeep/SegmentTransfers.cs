@@ -22,6 +22,9 @@ internal sealed class SegmentTransfers(TieringServices services)
     public async Task CopyAsync(RemotePartition partition, SegmentCopy copy, Uuid id, Func<bool> isLeading)
     {
         var startedAt = services.Time.GetTimestamp();
+        // An id is used for one upload only, so no object is ever overwritten.
+        Invariant.Check(services.Catalog.Find(partition.Id)?.ById.ContainsKey(id) != true);
+        Invariant.Check(copy.BaseOffset < copy.EndOffset);
         var described = Describe(partition, copy, id);
         var segment = described with { CustomMetadata = services.Bucket.Keys.NewCustomMetadata(described) };
         await WriteAsync(segment, RemoteRecords.OfStart(segment, services.Self));
@@ -56,7 +59,7 @@ internal sealed class SegmentTransfers(TieringServices services)
 
         // A sweep has taken this try for one that was given up. It may have ended before these objects arrived.
         if (known?.State != SegmentState.CopyFinished)
-            await services.Bucket.DeleteAsync(segment);
+            await DeleteObjectsAsync(segment);
         else
             services.Logger.LogSegmentCopied(
                 copy.BaseOffset,
@@ -98,7 +101,7 @@ internal sealed class SegmentTransfers(TieringServices services)
                 return;
         }
 
-        await services.Bucket.DeleteAsync(segment);
+        await DeleteObjectsAsync(segment);
         await WriteAsync(
             segment,
             RemoteRecords.OfUpdate(segment with { State = SegmentState.DeleteFinished, EventMs = WallClockMs }, services.Self)
@@ -118,6 +121,14 @@ internal sealed class SegmentTransfers(TieringServices services)
                 RemoteRecords.OfTopicDeletion(partition, services.Self, WallClockMs),
                 WallClockMs
             );
+    }
+
+    /// <summary>Deletes the objects of a segment. Replicas rely on a finished copy until its deletion is committed.</summary>
+    private Task DeleteObjectsAsync(RemoteSegment segment)
+    {
+        var known = services.Catalog.Find(segment.Partition.Id)?.ById.GetValueOrDefault(segment.Id);
+        Invariant.Check(known?.State != SegmentState.CopyFinished);
+        return services.Bucket.DeleteAsync(segment);
     }
 
     /// <summary>Returns the segment as the topic has it after the record; null if it has none.</summary>

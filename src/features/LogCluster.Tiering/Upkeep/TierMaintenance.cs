@@ -76,8 +76,10 @@ internal sealed class TierMaintenance(RemoteLog remote)
         {
             if (Log.Config.IsTiered)
                 Lead(chain, snapshot.View, wallClockMs, isRegular);
-            var deletable = chain.Segments.ById.Values.Where(IsDeletable(chain, wallClockMs, abandonedBeforeMs));
+            var isTiered = Log.Config.IsTiered;
+            var deletable = chain.Segments.ById.Values.Where(IsDeletable(chain, isTiered, wallClockMs, abandonedBeforeMs));
             Deletable = [.. deletable.OrderBy(segment => segment.StartOffset)];
+            AssertUnneeded(chain, isTiered);
         }
 
         remote.OnKnown();
@@ -86,6 +88,15 @@ internal sealed class TierMaintenance(RemoteLog remote)
         Replica.SignalChange();
         if (isShortOfSpace)
             Log.Retention.PurgeDeleted(long.MaxValue);
+    }
+
+    /// <summary>Asserts that no segment that is about to be deleted serves an offset of the log.</summary>
+    private void AssertUnneeded(SegmentChain chain, bool isTiered)
+    {
+        if (Deletable.Count == 0 || !isTiered)
+            return;
+        var needed = chain.Within(Log.LogStartOffset, long.MaxValue).Select(extent => extent.Segment.Id).ToHashSet();
+        Invariant.Check(!Deletable.Any(segment => needed.Contains(segment.Id)));
     }
 
     private void RestoreEpochs()
@@ -159,10 +170,10 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// <summary>
     /// A segment outside the chain may be of a replaced log, or its epochs may be lost here. So it stays for the retention.
     /// </summary>
-    private Func<RemoteSegment, bool> IsDeletable(SegmentChain chain, long wallClockMs, long abandonedBeforeMs)
+    private Func<RemoteSegment, bool> IsDeletable(SegmentChain chain, bool isTiered, long wallClockMs, long abandonedBeforeMs)
     {
         var used = chain.Extents.Select(extent => extent.Segment.Id).ToHashSet();
-        var (startOffset, isTiered) = (Log.LogStartOffset, Log.Config.IsTiered);
+        var startOffset = Log.LogStartOffset;
         return segment =>
             segment.State switch
             {

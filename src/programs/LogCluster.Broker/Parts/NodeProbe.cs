@@ -9,6 +9,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
+using LogCluster.SchemaRegistry.Log;
 using LogCluster.StateMachines;
 using LogCluster.Tiering.Segments;
 
@@ -61,6 +62,9 @@ internal sealed record NodeProbe
 
     /// <summary>Replaces the rules of AMQP.</summary>
     public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.Right;
+
+    /// <summary>Injects bugs into the schema registry.</summary>
+    public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.Right;
 
     /// <summary>Replaces the rules of tiered storage.</summary>
     public TieringFailpoints Tiering { get; init; } = TieringFailpoints.Right;

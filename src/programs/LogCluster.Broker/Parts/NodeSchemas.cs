@@ -97,7 +97,10 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
                 _createContext(
                     OpenRouter("schema-reads", NodeQueues.RequestTimeout),
                     OpenRouter("schema-calls", RpcCalls.ForwardToRegistry.Timeout)
-                ),
+                ) with
+                {
+                    Failpoints = node.Probe.Registry,
+                },
                 node.Metrics?.Meter
             );
             if (_isStopped)

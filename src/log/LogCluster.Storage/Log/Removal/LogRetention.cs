@@ -109,7 +109,12 @@ public sealed class LogRetention
             }
 
             if (count > 0 && _log.Config.IsTiered)
+            {
+                // A local segment is deleted only if the object store has it, or if it is below the log start offset.
+                Invariant.Check(_log.View.EndOffsetOf(count - 1) <= Math.Max(_log.CopiedEndOffset, _log.View.LogStartOffset));
                 SaveEpochs();
+            }
+
             var renamed = 0;
             try
             {

@@ -1,0 +1,16 @@
+namespace LogCluster.SchemaRegistry.Log;
+
+/// <summary>Switches that let the simulator inject bugs into the schema registry. Production uses <see cref="Right"/>.</summary>
+public sealed record RegistryFailpoints
+{
+    public static readonly RegistryFailpoints Right = new();
+
+    /// <summary>Whether a request first refreshes the cache. Otherwise it can miss a schema that another node has confirmed.</summary>
+    public bool RefreshesBeforeReading { get; init; } = true;
+
+    /// <summary>Whether the leader reevaluates a change after the log has grown. Otherwise two schemas can get the same id.</summary>
+    public bool ReevaluatesOnLatestState { get; init; } = true;
+
+    /// <summary>Whether a change is confirmed only after it is committed. Otherwise it can be invisible, or lost in a failover.</summary>
+    public bool WaitsForCommit { get; init; } = true;
+}
