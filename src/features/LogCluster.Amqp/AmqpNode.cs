@@ -4,9 +4,9 @@ using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp;
 

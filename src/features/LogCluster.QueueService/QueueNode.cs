@@ -5,6 +5,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;

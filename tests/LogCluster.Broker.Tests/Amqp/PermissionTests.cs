@@ -6,7 +6,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 using static LogCluster.Broker.Tests.Support.AclRequests;

@@ -1,8 +1,8 @@
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Buffers;
 using LogCluster.Networking;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Amqp.Connections;

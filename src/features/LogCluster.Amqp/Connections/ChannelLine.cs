@@ -1,7 +1,7 @@
 using LogCluster.Amqp.Wire;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Connections;
 

@@ -3,8 +3,8 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Security.Sasl;
 

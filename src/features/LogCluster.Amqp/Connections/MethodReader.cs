@@ -1,8 +1,8 @@
 using System.Text;
 using LogCluster.Amqp.Wire;
 using LogCluster.Networking;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Connections;

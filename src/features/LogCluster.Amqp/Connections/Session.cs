@@ -1,7 +1,7 @@
 using LogCluster.Amqp.Wire;
 using LogCluster.Networking;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Amqp.Connections;

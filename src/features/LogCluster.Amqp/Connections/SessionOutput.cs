@@ -2,7 +2,7 @@ using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Connections;
 

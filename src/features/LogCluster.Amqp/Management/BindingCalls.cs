@@ -1,8 +1,8 @@
 using System.IO.Hashing;
 using System.Text;
 using System.Text.Json.Nodes;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

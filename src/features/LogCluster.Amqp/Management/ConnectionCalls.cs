@@ -2,7 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

@@ -1,7 +1,7 @@
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Security.Sasl;
 

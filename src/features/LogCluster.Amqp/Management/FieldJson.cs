@@ -1,65 +1,26 @@
-using System.Buffers.Binary;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Wire;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 
 /// <summary>Field tables and the properties of messages as JSON, which knows neither the widths of numbers nor bytes.</summary>
 internal static class FieldJson
 {
-    /// <summary>In the order of their flags, from the highest bit on.</summary>
-    private static readonly string[] PropertyNames =
-    [
-        "content_type",
-        "content_encoding",
-        "headers",
-        "delivery_mode",
-        "priority",
-        "correlation_id",
-        "reply_to",
-        "expiration",
-        "message_id",
-        "timestamp",
-        "type",
-        "user_id",
-        "app_id",
-        "cluster_id",
-    ];
-
-    public static JsonObject ToJson(this FieldTable table) =>
-        new(
-            table
-                .Fields.DistinctBy(field => field.Name, StringComparer.Ordinal)
-                .Select(field => KeyValuePair.Create(field.Name, ValueOf(field)))
-        );
+    public static JsonObject ToJson(this FieldTable table) => ObjectOf(table.Fields);
 
     public static FieldTable Read(JsonElement table) =>
         FieldTable.Of(table.EnumerateObject().Select(entry => FieldOf(entry.Name, entry.Value)));
 
-    public static JsonObject ToJson(this MessageProperties properties)
-    {
-        var json = new JsonObject();
-        var reader = new FieldReader(properties.Bytes);
-        var flags = reader.Short();
-        foreach (var name in PropertyNames.Where((_, index) => (flags & FlagOf(index)) != 0))
-            json[name] = name switch
-            {
-                "headers" => new FieldTable(reader.LongBytes()).ToJson(),
-                "delivery_mode" or "priority" => reader.Octet(),
-                "timestamp" => reader.LongLong(),
-                _ => TextOf(reader.ShortBytes().Span),
-            };
-        return json;
-    }
+    public static JsonObject ToJson(this MessageProperties properties) => ObjectOf(properties.ToFields());
 
     public static MessageProperties ReadProperties(JsonInput json)
     {
-        var given = PropertyNames.Index().Where(name => json.Find(name.Item) is not null).ToList();
+        var given = MessageProperties.Names.Index().Where(name => json.Find(name.Item) is not null).ToList();
         using var bytes = new WireWriter();
         var writer = new FrameWriter(bytes, FrameType.Header, channel: 0);
         var start = bytes.Position;
@@ -77,6 +38,11 @@ internal static class FieldJson
 
     private static int FlagOf(int index) => 0x8000 >> index;
 
+    private static JsonObject ObjectOf(IEnumerable<Field> fields) =>
+        new(
+            fields.DistinctBy(field => field.Name, StringComparer.Ordinal).Select(field => KeyValuePair.Create(field.Name, ValueOf(field)))
+        );
+
     private static JsonNode? ValueOf(Field field) =>
         field switch
         {
@@ -85,10 +51,8 @@ internal static class FieldJson
             { Flag: { } flag } => flag,
             { Table: { } table } => table.ToJson(),
             { Items: { } items } => new JsonArray([.. items.Select(ValueOf)]),
-            { Type: 'T' } => BinaryPrimitives.ReadUInt64BigEndian(field.Value.Span),
-            { Type: 'f' } => NumberOf(BinaryPrimitives.ReadSingleBigEndian(field.Value.Span)),
-            { Type: 'd' } => NumberOf(BinaryPrimitives.ReadDoubleBigEndian(field.Value.Span)),
-            { Type: 'D' } => NumberOf(BinaryPrimitives.ReadInt32BigEndian(field.Value.Span[1..]) / Math.Pow(10, field.Value.Span[0])),
+            { Timestamp: { } seconds } => seconds,
+            { Real: { } real } => NumberOf(real),
             _ => null,
         };
 

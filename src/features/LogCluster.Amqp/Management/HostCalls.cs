@@ -4,8 +4,8 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

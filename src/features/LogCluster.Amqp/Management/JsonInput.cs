@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Core;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 

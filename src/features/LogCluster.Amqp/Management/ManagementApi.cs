@@ -1,8 +1,8 @@
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Node.Controllers;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

@@ -4,7 +4,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
 using LogCluster.Networking;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 

@@ -3,8 +3,8 @@ using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Management;
 

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Rules;
 
 namespace LogCluster.Amqp.Management;

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

@@ -2,8 +2,8 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;

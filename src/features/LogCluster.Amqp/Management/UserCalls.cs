@@ -2,7 +2,7 @@ using System.Buffers.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 using LogCluster.Security.Sasl;

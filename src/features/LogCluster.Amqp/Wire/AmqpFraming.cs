@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using LogCluster.Core.Wire;
 using LogCluster.Networking;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Wire;
 

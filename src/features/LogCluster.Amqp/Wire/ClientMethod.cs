@@ -1,5 +1,5 @@
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.Amqp.Wire;
 

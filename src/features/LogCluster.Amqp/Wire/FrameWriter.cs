@@ -1,6 +1,6 @@
 using System.Text.Unicode;
 using LogCluster.Core.Wire;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Wire;
 

@@ -1,6 +1,6 @@
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -6,7 +6,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;

@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,5 +1,5 @@
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;

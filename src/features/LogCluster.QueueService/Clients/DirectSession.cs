@@ -1,7 +1,7 @@
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,6 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,4 +1,4 @@
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Clients;
 

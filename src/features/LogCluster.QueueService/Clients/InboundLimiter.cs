@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,5 +1,5 @@
 using LogCluster.Node.Logging;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;

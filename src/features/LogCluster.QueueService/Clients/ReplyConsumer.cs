@@ -3,8 +3,8 @@ using System.Security.Cryptography;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Clients;
 

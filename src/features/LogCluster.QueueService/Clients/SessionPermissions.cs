@@ -1,6 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,4 +1,4 @@
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Clients;

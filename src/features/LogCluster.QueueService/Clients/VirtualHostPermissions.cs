@@ -1,7 +1,7 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;

@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Records;
 
 namespace LogCluster.QueueService.Messages;
@@ -10,7 +11,7 @@ namespace LogCluster.QueueService.Messages;
 internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : IMessageFormat
 {
     /// <summary>Has the head of the message, so a consumer of AMQP gets exactly what was published.</summary>
-    public const string HeadHeader = "amqp.head";
+    public const string HeadHeader = AmqpMessage.HeadHeader;
 
     /// <summary>When a delayed message is due, on the wall clock.</summary>
     public const string DueHeader = "amqp.due";

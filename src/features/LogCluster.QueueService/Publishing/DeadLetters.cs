@@ -1,6 +1,6 @@
 using System.Text;
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Publishing;

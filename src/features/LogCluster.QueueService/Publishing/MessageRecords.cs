@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Unicode;
 using LogCluster.DeliveryEngine.Shipping;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Records;

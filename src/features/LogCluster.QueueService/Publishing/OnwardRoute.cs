@@ -2,7 +2,7 @@ using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Node.Authorization;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

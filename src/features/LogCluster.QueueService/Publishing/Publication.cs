@@ -1,6 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Publishing;
 

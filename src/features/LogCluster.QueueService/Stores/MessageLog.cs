@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Records;

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 

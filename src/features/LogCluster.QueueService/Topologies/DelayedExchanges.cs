@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Text;
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Routing;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 

@@ -1,5 +1,5 @@
 using LogCluster.DeliveryEngine.Routing;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 

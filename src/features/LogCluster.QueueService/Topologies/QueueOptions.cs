@@ -2,6 +2,7 @@ using System.Text;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
 
 namespace LogCluster.QueueService.Topologies;

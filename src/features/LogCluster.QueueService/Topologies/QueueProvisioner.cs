@@ -8,8 +8,8 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Rules;
 

@@ -2,7 +2,7 @@ using System.Collections.Immutable;
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Node.Authorization;
-using LogCluster.QueueService.Messages;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 

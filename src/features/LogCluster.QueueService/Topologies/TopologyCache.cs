@@ -6,8 +6,8 @@ using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Records;
 

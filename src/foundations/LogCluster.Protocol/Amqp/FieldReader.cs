@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using System.Text.Unicode;
 
-namespace LogCluster.QueueService.Messages;
+namespace LogCluster.Protocol.Amqp;
 
 /// <summary>Reads the data types of section 4.2.5, by their names there. Throws <see cref="AmqpException"/> for malformed bytes.</summary>
 internal ref struct FieldReader(ReadOnlyMemory<byte> bytes)

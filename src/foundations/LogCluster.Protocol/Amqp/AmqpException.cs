@@ -1,6 +1,6 @@
 using System.Text.Json;
 
-namespace LogCluster.QueueService.Messages;
+namespace LogCluster.Protocol.Amqp;
 
 /// <summary>Refuses a request of a client. Its code is that of AMQP 0-9-1, whose section 4.8 says what it closes.</summary>
 internal sealed class AmqpException(ReplyCode code, string reason) : Exception(reason)

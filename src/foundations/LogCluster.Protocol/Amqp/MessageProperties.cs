@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 
-namespace LogCluster.QueueService.Messages;
+namespace LogCluster.Protocol.Amqp;
 
 /// <summary>The properties of the class basic, as a content header has them: flags, and a value for each flag that is set.</summary>
 internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
@@ -29,6 +29,13 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     /// <summary>Only the delivery mode 2.</summary>
     public static MessageProperties Persistent { get; } = new(new byte[] { 0x10, 0, 2 });
+
+    /// <summary>The property names of AMQP 0-9-1, in the order of their flags from the highest bit on.</summary>
+    public static IReadOnlyList<string> Names { get; } =
+        (
+            "content_type content_encoding headers delivery_mode priority correlation_id reply_to expiration message_id timestamp type "
+            + "user_id app_id cluster_id"
+        ).Split(' ');
 
     public FieldTable Headers => Has(HeadersBit) ? new(Bytes[Find(HeadersBit)][sizeof(int)..]) : default;
 
@@ -61,6 +68,22 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
         FieldTable.Checked(Headers.Bytes);
     }
 
+    /// <summary>Returns the properties that are present, as fields with their <see cref="Names"/>.</summary>
+    public List<Field> ToFields()
+    {
+        List<Field> fields = [];
+        var reader = new FieldReader(Bytes[sizeof(short)..]);
+        for (var bit = FirstBit; bit >= LastBit; bit--)
+        {
+            if (!Has(bit))
+                continue;
+            var (type, value) = ReadValue(ref reader, bit);
+            fields.Add(new(Encoding.ASCII.GetBytes(Names[FirstBit - bit]), type, value));
+        }
+
+        return fields;
+    }
+
     public MessageProperties WithHeaders(FieldTable headers)
     {
         Span<byte> size = stackalloc byte[sizeof(int)];
@@ -86,6 +109,15 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
+    private static (char Type, ReadOnlyMemory<byte> Value) ReadValue(ref FieldReader reader, int bit) =>
+        bit switch
+        {
+            HeadersBit => ('F', reader.LongBytes()),
+            DeliveryModeBit or PriorityBit => ('B', reader.Take(1)),
+            TimestampBit => ('T', reader.Take(sizeof(long))),
+            _ => ('S', reader.ShortBytes()),
+        };
+
     private bool Has(int bit) => (Flags & (1 << bit)) != 0;
 
     private string? TextAt(int bit) => Has(bit) ? Encoding.UTF8.GetString(Bytes.Span[Find(bit)][1..]) : null;
@@ -101,13 +133,7 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
             start = reader.Position;
             if ((flags & (1 << bit)) == 0)
                 continue;
-            _ = bit switch
-            {
-                HeadersBit => reader.LongBytes(),
-                DeliveryModeBit or PriorityBit => reader.Take(1),
-                TimestampBit => reader.Take(sizeof(long)),
-                _ => reader.ShortBytes(),
-            };
+            _ = ReadValue(ref reader, bit);
         }
 
         return start..reader.Position;

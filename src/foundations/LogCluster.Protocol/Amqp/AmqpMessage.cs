@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using System.Text.Unicode;
 
-namespace LogCluster.QueueService.Messages;
+namespace LogCluster.Protocol.Amqp;
 
 /// <summary>
 /// A message as it travels inside the cluster, in one piece of memory. All before the body is its head.
@@ -14,6 +14,9 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 {
     /// <summary>RabbitMQ's default.</summary>
     public const int BodyBytesMax = 16 << 20;
+
+    /// <summary>The name of the record header that stores the <see cref="Head"/>.</summary>
+    public const string HeadHeader = "amqp.head";
 
     private const int SizeMask = 0xFF_FFFF;
 

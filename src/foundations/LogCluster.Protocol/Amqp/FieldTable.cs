@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Text;
 using LogCluster.Core.Wire;
 
-namespace LogCluster.QueueService.Messages;
+namespace LogCluster.Protocol.Amqp;
 
 /// <summary>Typed values by name, with RabbitMQ's type codes. It stays encoded, so it comes back exactly as it was sent.</summary>
 /// <param name="Bytes">The entries, without the size before them.</param>
@@ -77,6 +77,19 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
     public FieldTable? Table => Type == 'F' ? new(Value) : null;
 
     public IEnumerable<Field>? Items => Type == 'A' ? AllIn(Value, haveNames: false) : null;
+
+    /// <summary>The value of a timestamp, nominally in seconds since 1970.</summary>
+    public ulong? Timestamp => Type == 'T' ? BinaryPrimitives.ReadUInt64BigEndian(Value.Span) : null;
+
+    /// <summary>The value of a floating-point or decimal number.</summary>
+    public double? Real =>
+        Type switch
+        {
+            'f' => BinaryPrimitives.ReadSingleBigEndian(Value.Span),
+            'd' => BinaryPrimitives.ReadDoubleBigEndian(Value.Span),
+            'D' => BinaryPrimitives.ReadInt32BigEndian(Value.Span[1..]) / Math.Pow(10, Value.Span[0]),
+            _ => null,
+        };
 
     public long? Integer =>
         Type switch
