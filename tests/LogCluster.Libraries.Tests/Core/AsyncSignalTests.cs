@@ -1,7 +1,7 @@
 using LogCluster.Core.Waiting;
 using Microsoft.Extensions.Time.Testing;
 
-namespace LogCluster.StateMachines.Tests;
+namespace LogCluster.Core.Tests;
 
 public sealed class AsyncSignalTests
 {

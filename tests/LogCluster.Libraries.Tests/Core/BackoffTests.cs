@@ -1,6 +1,6 @@
 using LogCluster.Core.Waiting;
 
-namespace LogCluster.StateMachines.Tests;
+namespace LogCluster.Core.Tests;
 
 public sealed class BackoffTests
 {
