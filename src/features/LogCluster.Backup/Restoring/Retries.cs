@@ -18,7 +18,7 @@ internal sealed class Retries(BackupContext node, BackupResponse.RestoreReport r
     public async Task RunAsync(Func<Task> action)
     {
         var startedAt = node.Time.GetTimestamp();
-        for (var pause = FirstPause; ; pause = pause < PauseMax ? 2 * pause : pause)
+        for (var pause = FirstPause; ; pause = new Backoff(FirstPause, PauseMax).Next(pause))
         {
             if (stop.IsCancellationRequested || !node.IsCoordinator)
                 throw new OperationCanceledException();
