@@ -63,6 +63,9 @@ public sealed class LayeringTests
         "Protocol.Generator",
     ];
 
+    /// <summary>The folders under src, from the lowest layer to the highest.</summary>
+    private static readonly List<string> Layers = ["foundations", "log", "node", "features", "programs"];
+
     public static TheoryData<string> Projects => [.. Repository.SourceProjects.Select(NameOf)];
 
     public static TheoryData<string> ProjectsWithAnOrder =>
@@ -75,6 +78,30 @@ public sealed class LayeringTests
     [Theory]
     [MemberData(nameof(Projects))]
     public void References_point_downwards_only(string project) => Assert.Empty(ReferencesOf(project).Except(Allowed[project]));
+
+    [Theory]
+    [MemberData(nameof(Projects))]
+    public void A_project_references_no_higher_layer(string project)
+    {
+        Assert.Contains(LayerOf(project), Layers);
+        Assert.DoesNotContain(ReferencesOf(project), other => Layers.IndexOf(LayerOf(other)) > Layers.IndexOf(LayerOf(project)));
+    }
+
+    [Theory]
+    [MemberData(nameof(Projects))]
+    public void The_solution_and_the_diagram_show_a_project_in_its_layer(string project)
+    {
+        var solution = File.ReadAllLines(Path.Combine(Repository.Root, "LogCluster.sln"));
+        string IdOf(string name) => solution.Single(line => line.Contains($"= \"{name}\",", StringComparison.Ordinal)).Split('"')[^2];
+        Assert.Contains($"{IdOf($"LogCluster.{project}")} = {IdOf(LayerOf(project))}", solution.Select(line => line.Trim()));
+
+        var labels = XDocument
+            .Load(Path.Combine(Repository.Root, "docs/pictures/layers.svg"))
+            .Root!.Elements()
+            .Select(label => label.Value)
+            .ToList();
+        Assert.Equal(LayerOf(project), labels.Take(labels.IndexOf(project)).LastOrDefault(Layers.Contains));
+    }
 
     [Theory]
     [MemberData(nameof(Projects))]
@@ -172,6 +199,8 @@ public sealed class LayeringTests
     /// <summary>Returns the project's directory, relative to the repository root.</summary>
     private static string DirectoryOf(string project) =>
         Repository.Relative(Path.GetDirectoryName(Repository.SourceProjects.Single(file => NameOf(file) == project))!);
+
+    private static string LayerOf(string project) => DirectoryOf(project).Split('/')[1];
 
     private static string NameOf(string file) => Path.GetFileNameWithoutExtension(file)["LogCluster.".Length..];
 }
