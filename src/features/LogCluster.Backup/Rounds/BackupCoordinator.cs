@@ -46,7 +46,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
     public async Task RunAsync()
     {
         using var stopping = node.Stopping.Register(_wakes.Close);
-        for (long retryMs = FirstPauseMs; !node.Stopping.IsCancellationRequested; )
+        for (var failureCount = 0; !node.Stopping.IsCancellationRequested; )
         {
             var (seen, startMs) = (_wakes.Version, node.Time.MonotonicMs());
             var intervalMs = node.Config.BackupLagMs / 2;
@@ -55,10 +55,10 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
             {
                 var (isComplete, problem) = await TryRoundAsync();
                 pauseMs =
-                    problem.Length > 0 ? retryMs
+                    problem.Length > 0 ? Backoff.FromMs(FirstPauseMs, intervalMs / 2).DelayMsAfter(failureCount + 1)
                     : isComplete ? Math.Max(1, startMs + intervalMs - node.Time.MonotonicMs())
                     : 1;
-                retryMs = problem.Length > 0 ? Math.Min(2 * retryMs, intervalMs / 2) : FirstPauseMs;
+                failureCount = problem.Length > 0 ? failureCount + 1 : 0;
                 Report(problem);
             }
             else
