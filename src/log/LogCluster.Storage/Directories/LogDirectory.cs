@@ -329,7 +329,9 @@ public sealed class LogDirectory : IDisposable
     public void WriteHighWatermarks(IEnumerable<KeyValuePair<TopicPartition, long>> highWatermarks) =>
         _logs.Checkpoints.WriteHighWatermarks(highWatermarks);
 
-    /// <summary>Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.MaintenanceDue"/> asks for it.</summary>
+    /// <summary>
+    /// Flushes logs so that the journal can delete files. Call it when <see cref="LogJournal.MaintenanceDue"/> asks for it.
+    /// </summary>
     public void MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path);
 
     /// <summary>

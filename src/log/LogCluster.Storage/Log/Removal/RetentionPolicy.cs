@@ -33,8 +33,8 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it; <see cref="MaintenanceDeadlines.Never"/> if
-    /// nothing ever will.
+    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it;
+    /// <see cref="MaintenanceDeadlines.Never"/> if nothing ever will.
     /// </summary>
     public static long DueMs(LogView view, LogConfig config)
     {
