@@ -1,6 +1,5 @@
 using LogCluster.Backup.Format;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Backups;

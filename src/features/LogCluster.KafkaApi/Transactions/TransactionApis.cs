@@ -4,7 +4,6 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Transactions;

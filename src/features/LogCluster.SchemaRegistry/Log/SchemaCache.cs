@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Waiting;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;

@@ -1,4 +1,3 @@
-using LogCluster.Records;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;

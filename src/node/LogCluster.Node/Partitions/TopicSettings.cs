@@ -6,7 +6,6 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 using LogCluster.Storage;
 
 namespace LogCluster.Node.Partitions;

@@ -1,7 +1,6 @@
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
 using LogCluster.Records;

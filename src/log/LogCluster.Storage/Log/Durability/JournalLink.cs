@@ -1,4 +1,3 @@
-using LogCluster.Records;
 using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage;
