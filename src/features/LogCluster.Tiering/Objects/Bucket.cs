@@ -8,15 +8,17 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Objects;
 
 /// <summary>
-/// The objects of segments in an <see cref="IObjectStore"/>, within the node's rates. A call that makes no progress for a minute fails.
-/// A fault of the store is an <see cref="IOException"/>, and a damaged object an <see cref="InvalidDataException"/>. Thread-safe.
-/// Disposing fails all calls.
+/// Uploads, reads and deletes segment objects in an <see cref="IObjectStore"/>, within the node's rate limits. A call times out after a
+/// minute without progress. Throws <see cref="IOException"/> if the store fails, and <see cref="InvalidDataException"/> for a corrupt
+/// object. Thread-safe. Disposing fails all calls.
 /// </summary>
 public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConfig config, TimeProvider time) : IDisposable
 {
     internal static readonly TimeSpan StallMax = TimeSpan.FromMinutes(1);
 
-    /// <summary>Six times the default limits of the offset index and the time index together.</summary>
+    /// <summary>
+    /// The maximum size of a segment's indexes: six times the default limits of the offset index and the time index together.
+    /// </summary>
     private const int IndexesBytesMax = 128 << 20;
 
     private readonly CancellationTokenSource _stop = new();
@@ -29,7 +31,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
 
     public SegmentKeys Keys => new(settings.KeyPrefix, config.Current.RemoteLogStorageCopyId);
 
-    /// <param name="content">Fills the buffer with the next bytes.</param>
+    /// <param name="content">A callback that fills the buffer with the next bytes.</param>
     public Task PutAsync(RemoteSegment segment, string ending, long lengthBytes, Action<Memory<byte>> content) =>
         CallAsync(BucketOperation.Copy, deadline => store.PutAsync(
                 Keys.Of(segment, ending),
@@ -53,7 +55,8 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         });
 
     /// <summary>
-    /// Reads a small object back. Any web server may say yes to a put, and credentials that allow no reads would hide all that is copied.
+    /// Verifies an upload by reading a small object back. Any web server may accept a PUT, and write-only credentials would make all
+    /// uploaded data unreadable.
     /// </summary>
     public Task ConfirmAsync(RemoteSegment segment, string ending, byte[] expected) => CallAsync(BucketOperation.Copy, async deadline =>
         {
@@ -63,7 +66,9 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
                 throw new IOException($"{settings} does not return the object that it has just taken");
         });
 
-    /// <summary>Deletes the objects of a segment and the remains of their puts, unless this cluster has only inherited them.</summary>
+    /// <summary>
+    /// Deletes a segment's objects and incomplete multipart uploads, unless this cluster inherited the segment in a restore.
+    /// </summary>
     public async Task DeleteAsync(RemoteSegment segment)
     {
         var keys = Keys;
@@ -99,7 +104,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         }
     }
 
-    /// <summary>Fills the buffer with the bytes that the segment's file had from a position on.</summary>
+    /// <summary>Fills the buffer from a byte position in the segment file, decompressing chunks if necessary.</summary>
     public async Task ReadLogAsync(RemoteSegment segment, SegmentManifest manifest, int position, Memory<byte> destination)
     {
         if (manifest.CompressedPositions is not { } positions)

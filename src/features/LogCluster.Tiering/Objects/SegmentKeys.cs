@@ -5,8 +5,9 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Objects;
 
 /// <summary>
-/// The keys of a segment's three objects, as Aiven's plug-in for Kafka has them: <c>PREFIX TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID</c> and
-/// an ending. The custom metadata of a segment may replace the prefix or the rest; it is a section of tagged fields. Immutable.
+/// Builds the keys of a segment's three objects in the layout of Aiven's Kafka plugin: <c>PREFIX
+/// TOPIC-TOPICID/PARTITION/OFFSET-SEGMENTID</c> plus a suffix. The custom metadata of a segment may replace the prefix or the rest; it is a
+/// section of tagged fields. Immutable.
 /// </summary>
 /// <param name="copyId">Set in a cluster that was restored from another one. The keys name no cluster, so it needs its own prefix.</param>
 public sealed class SegmentKeys(string prefix, string? copyId)
@@ -18,13 +19,15 @@ public sealed class SegmentKeys(string prefix, string? copyId)
     private const int PrefixTag = 1;
     private const int NameTag = 2;
 
-    /// <summary>With its id a longer name has more than 255 characters, which neither a directory nor MinIO takes.</summary>
+    /// <summary>
+    /// The longest topic name used in a key. With the topic id, a longer name exceeds the 255-character limit of directories and MinIO.
+    /// </summary>
     private const int TopicLengthMax = 232;
     private const int ShortTopicLength = 32;
 
     private string? CopyPrefix => string.IsNullOrEmpty(copyId) ? null : $"{prefix}copy-{copyId}/";
 
-    /// <summary>The custom metadata of a new segment; null if its keys are the usual ones.</summary>
+    /// <summary>Returns the custom metadata for a new segment, or null if it uses the default keys.</summary>
     public byte[]? NewCustomMetadata(RemoteSegment segment)
     {
         var topic = segment.Partition.Topic;
@@ -48,7 +51,9 @@ public sealed class SegmentKeys(string prefix, string? copyId)
         return writer.WrittenSpan.ToArray();
     }
 
-    /// <summary>False for a segment that this cluster has inherited. Its source may still need the objects.</summary>
+    /// <summary>
+    /// Returns whether this cluster uploaded the segment. The source cluster may still need the objects of an inherited segment.
+    /// </summary>
     public bool IsOwn(RemoteSegment segment) =>
         CopyPrefix is null || FieldOf(segment, PrefixTag)?.EndsWith($"copy-{copyId}/", StringComparison.Ordinal) == true;
 

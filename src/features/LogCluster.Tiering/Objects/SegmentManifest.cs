@@ -10,15 +10,15 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Objects;
 
 /// <summary>
-/// The <c>.rsm-manifest</c> of a segment: where its five indexes lie in the <c>.indexes</c> object, and how the <c>.log</c> object is cut
-/// into chunks. We write chunks as they are. The plug-in may have compressed each with zstd. Immutable.
+/// The <c>.rsm-manifest</c> of a segment: the positions of its five indexes in the <c>.indexes</c> object, and the chunk layout of the
+/// <c>.log</c> object. LogCluster writes uncompressed chunks; Aiven's plugin may compress each with zstd. Immutable.
 /// </summary>
-/// <param name="Indexes">By <see cref="IndexKind"/>. One that is missing is empty.</param>
+/// <param name="Indexes">The byte range of each <see cref="IndexKind"/>; empty for a missing index.</param>
 /// <param name="ChunkSize">The bytes of the segment in each chunk but the last.</param>
 /// <param name="CompressedPositions">Where each chunk starts in the object, and then its end; null without compression.</param>
 public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize, int[]? CompressedPositions)
 {
-    /// <summary>Enough for the sizes of the chunks of a segment of 2 GiB, down to chunks of 32 KiB.</summary>
+    /// <summary>The maximum manifest size. It fits the chunk sizes of a 2 GiB segment with chunks as small as 32 KiB.</summary>
     public const int SizeBytesMax = 256 << 10;
 
     private static readonly string[] IndexNames = ["offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction"];
@@ -28,7 +28,7 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
 
     public ReadOnlySpan<byte> Slice(ReadOnlySpan<byte> indexes, IndexKind kind) => indexes[Indexes[(int)kind]];
 
-    /// <param name="indexes">By <see cref="IndexKind"/>, in which order they are in their object.</param>
+    /// <param name="indexes">The index contents in <see cref="IndexKind"/> order, which is also their order in the object.</param>
     public static byte[] Write(RemoteSegment segment, NodeId broker, IReadOnlyList<byte[]> indexes, int chunkSize)
     {
         var output = new ArrayBufferWriter<byte>();
@@ -74,7 +74,7 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
         json.WriteEndObject();
     }
 
-    /// <summary>No broker reads this part. It tells people what the objects are.</summary>
+    /// <summary>Writes the segment metadata section. It is informational: no broker reads it.</summary>
     private static void WriteSegment(Utf8JsonWriter json, RemoteSegment segment, NodeId broker)
     {
         json.WriteStartObject("remoteLogSegmentMetadata");
@@ -101,7 +101,7 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
         json.WriteEndObject();
     }
 
-    /// <summary>Throws <see cref="InvalidDataException"/> if it is damaged, or describes what we cannot read.</summary>
+    /// <summary>Parses a manifest. Throws <see cref="InvalidDataException"/> if it is corrupt or the segment is encrypted.</summary>
     public static SegmentManifest Parse(ReadOnlyMemory<byte> bytes, RemoteSegment segment)
     {
         try
@@ -142,8 +142,8 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
     }
 
     /// <summary>
-    /// The sizes are packed, and then compressed: their number; the smallest and the width of a difference; the difference of each to the
-    /// smallest; and the last size in full. A single size has only the first and the last part.
+    /// Decodes the positions of compressed chunks from their sizes. The sizes are packed, then compressed: the count; the smallest size and
+    /// the delta width; each size's delta from the smallest; and the last size in full. A single size has only the first and last part.
     /// </summary>
     private static int[] PositionsOf(JsonElement chunks, int count)
     {
@@ -187,7 +187,7 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
     }
 }
 
-/// <summary>The indexes of a segment, in the order of their object.</summary>
+/// <summary>The index types of a segment, in their order in the <c>.indexes</c> object.</summary>
 public enum IndexKind
 {
     Offset,

@@ -3,7 +3,7 @@ using LogCluster.Storage;
 
 namespace LogCluster.Tiering.Objects;
 
-/// <summary>The metrics of a node with a bucket. Thread-safe.</summary>
+/// <summary>The tiered storage metrics of a node. Thread-safe.</summary>
 public sealed class TieringMetrics
 {
     private readonly Counter<long> _transferred;
@@ -43,7 +43,7 @@ public sealed class TieringMetrics
     private static KeyValuePair<string, object?> LabelOf(BucketOperation operation) => new("operation", operation.ToString());
 }
 
-/// <summary>What a node does in the bucket. The names are labels of a metric.</summary>
+/// <summary>The kinds of object store operation. The names are metric label values.</summary>
 public enum BucketOperation
 {
     Copy,

@@ -1,25 +1,25 @@
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// How fast the part of a log grows that the bucket lacks. It measures from the last copy that left nothing to wait, so it sees all new
-/// records while copies fail, and the surplus while they are too slow. Immutable.
+/// Tracks how fast a log's upload backlog grows. It measures from the last upload that cleared the backlog, so it counts all new records
+/// while uploads fail, and the excess while they are too slow. Immutable.
 /// </summary>
 public sealed record CopyTrend
 {
-    /// <summary>The sample from which it measures, and the one that follows it after a window.</summary>
+    /// <summary>The baseline sample, and the sample that replaces it after one window.</summary>
     private (Sample From, Sample Next)? Samples { get; init; }
 
-    /// <summary>Since when a segment has always been due for its copy; null if none is.</summary>
+    /// <summary>The monotonic time since which an upload has been due without interruption; null if none is due.</summary>
     private long? WaitsSinceMs { get; init; }
 
-    /// <summary>Not negative.</summary>
+    /// <summary>The growth rate of the backlog; never negative.</summary>
     public long BytesPerSecond { get; private init; }
 
-    /// <summary>For a whole window segments have waited, and more has arrived than was copied.</summary>
+    /// <summary>Whether uploads have been due for a whole window and the backlog has grown.</summary>
     public bool IsFallingBehind { get; private init; }
 
-    /// <param name="hasCopyDue">A segment waits for its copy, or is being copied.</param>
-    /// <param name="windowMs">It looks back for one or two of these.</param>
+    /// <param name="hasCopyDue">Whether an upload is due or running.</param>
+    /// <param name="windowMs">The sampling window. The trend covers one to two windows.</param>
     public CopyTrend After(long monotonicMs, long uncopiedBytes, bool hasCopyDue, long windowMs)
     {
         var now = new Sample(monotonicMs, uncopiedBytes);

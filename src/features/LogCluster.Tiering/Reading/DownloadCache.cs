@@ -7,36 +7,36 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// The finished downloads from the bucket, and those that wait for memory. Thread-safe.
+/// Schedules object store downloads within a memory budget, and caches the results. Thread-safe.
 /// <para>
-/// A reader never waits here: it gets the download or a monitor, and asks again. One loop starts the downloads. It takes the user who holds
-/// least first, and reserves the memory in that user's share before it starts. A download always runs to its end, because the retry of
-/// the fetch that has timed out needs it.
+/// Readers never block: they get the result, or a monitor to await before they retry. One loop starts the downloads. It serves the user
+/// with the least memory first, and reserves memory in that user's share. A download always runs to completion, because the retry of a
+/// timed-out fetch needs it.
 /// </para>
 /// <para>
-/// To make room it evicts what was used longest ago. But a piece stays for a second, unless its reader has passed its end. Otherwise more
-/// readers than the cache has room for would evict each other's downloads before reading them. A slow reader keeps it no longer than that.
+/// Eviction is LRU, but a piece is protected for one second unless its reader has passed its end. Otherwise too many readers would evict
+/// each other's downloads before reading them. A slow reader cannot extend this protection.
 /// </para>
 /// </summary>
-/// <param name="failed">Receives a failure that is neither of the bucket nor of an object.</param>
+/// <param name="failed">Receives unexpected failures, other than store errors and corrupt objects.</param>
 public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimeProvider time, Action<Exception> failed)
 {
     private const int InUseMs = 1_000;
 
-    /// <summary>Readers get the fault of a download for so long, and then cause the next try.</summary>
+    /// <summary>How long a download failure is cached before a reader triggers a retry.</summary>
     private const int FaultMs = 1_000;
 
-    /// <summary>An entry without a reader ends after this time, also if it still waits.</summary>
+    /// <summary>The idle timeout of an entry without a reader, even if its download has not started.</summary>
     private const int IdleMs = 30_000;
 
-    /// <summary>Pays for the downloads of queues and replicas. As one user, they neither take all memory nor always come last.</summary>
+    /// <summary>The principal charged for downloads by queues and replicas. As one user, they neither use all memory nor starve.</summary>
     private static readonly Principal OwnWork = new("Node", "downloads");
 
     private readonly Lock _lock = new();
     private readonly Dictionary<DownloadKey, Entry> _entries = [];
     private readonly List<Entry> _waiting = [];
 
-    /// <summary>The entries with a result, the one that was used longest ago first.</summary>
+    /// <summary>The completed entries, least recently used first.</summary>
     private readonly LinkedList<Entry> _ended = [];
 
     private readonly AsyncSignal _wakes = new(time);
@@ -46,12 +46,14 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     public int PieceBytes => (int)Math.Min(PieceBytesMax, budget.LimitBytes / 16);
 
     /// <summary>
-    /// A consumer takes so much of a partition at once by default. Of a larger piece it would leave a rest to be evicted.
+    /// The maximum piece size: a consumer's default fetch size per partition. The rest of a larger piece could be evicted unread.
     /// </summary>
     private static int PieceBytesMax => Knob.Of(1 << 20);
 
-    /// <summary>Returns the download if it is here, and otherwise starts it. The caller disposes the result.</summary>
-    /// <param name="isPrefetch">It is only started if no other download waits, and evicts only what a reader has passed.</param>
+    /// <summary>Returns the cached download, or schedules it on a miss. The caller disposes the result.</summary>
+    /// <param name="isPrefetch">
+    /// Whether this is a prefetch, which starts only if no other download waits, and evicts only what a reader has passed.
+    /// </param>
     public Lookup Find(Download download, Principal? user, bool isPrefetch = false)
     {
         Entry? entry;
@@ -97,7 +99,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         return new(entry, null, null);
     }
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Runs the download loop until <see cref="Stop"/>.</summary>
     public async Task RunAsync()
     {
         while (!_wakes.IsClosed)
@@ -110,7 +112,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         }
     }
 
-    /// <summary>Ends the waits, and frees all that no reader holds.</summary>
+    /// <summary>Wakes the waiting readers and frees all unpinned entries.</summary>
     public void Stop()
     {
         _wakes.Close();
@@ -174,7 +176,9 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         return true;
     }
 
-    /// <summary>A download that its reader has passed goes first, since the outline of its segment is needed again.</summary>
+    /// <summary>
+    /// Selects an entry to evict, or null. Fully read pieces go first, because the segment's outline will be needed again.
+    /// </summary>
     private Entry? FindEvictable(Entry waiting, long monotonicMs)
     {
         var unpinned = _ended.Where(entry => entry.PinCount == 0);
@@ -248,7 +252,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
     private void Wake() => _wakes.Set();
 
-    /// <summary>The lock of the cache guards it, except that a reader sets <see cref="IsPassed"/> while it holds a pin.</summary>
+    /// <summary>A cache entry. The cache lock guards it, except that a reader sets <see cref="IsPassed"/> while it holds a pin.</summary>
     private sealed class Entry(DownloadCache cache, Download download, MemoryBudget share, OffsetMonitor ended) : IPin
     {
         public Download Download => download;
@@ -257,7 +261,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
         public OffsetMonitor Ended => ended;
 
-        /// <summary>Null until the download has ended.</summary>
+        /// <summary>The entry's node in the LRU list; null until the download completes.</summary>
         public LinkedListNode<Entry>? Place { get; set; }
 
         public IDownloaded? Value { get; set; }
@@ -278,7 +282,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     }
 }
 
-/// <summary>A part of a segment: the piece with this index, or with -1 its outline.</summary>
+/// <summary>The cache key of a download: a segment and a piece index. Index -1 is the outline, and -2 the replica start state.</summary>
 public readonly record struct DownloadKey(Uuid Segment, int Piece);
 
 /// <param name="ReservedBytes">The memory that it needs while it runs.</param>
@@ -296,12 +300,12 @@ public interface IPin : IDisposable
 {
     IDownloaded? Value { get; }
 
-    /// <summary>The reader has reached the end, so the cache may evict it at once.</summary>
+    /// <summary>Whether the reader has reached the end, so the cache may evict the download immediately.</summary>
     bool IsPassed { get; set; }
 }
 
-/// <summary>What <see cref="DownloadCache.Find"/> has found: at most one of the three.</summary>
-/// <param name="Loading">Reaches 1 when it is worth asking again.</param>
+/// <summary>The result of <see cref="DownloadCache.Find"/>: at most one of a pin, a monitor and a failure.</summary>
+/// <param name="Loading">Reaches 1 when the caller should retry.</param>
 public readonly record struct Lookup(IPin? Pin, OffsetMonitor? Loading, Exception? Fault) : IDisposable
 {
     public void Dispose() => Pin?.Dispose();

@@ -12,25 +12,27 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// The segments that one replica has in the bucket. It finds an offset in the <see cref="SegmentChain"/> of its own epochs, so it never
-/// serves records of a log that an election has replaced. An offset that no segment has is an error: it is never skipped. Thread-safe.
+/// Serves reads from one replica's remote segments. It looks up offsets in the <see cref="SegmentChain"/> for the replica's leader epochs,
+/// so it never serves records of a divergent log. An offset without a segment is an error and is never skipped. Thread-safe.
 /// </summary>
 public sealed class RemoteLog : IRemoteLog
 {
     private readonly TieringServices _services;
     private readonly SegmentReader _reader;
 
-    /// <summary>Reaches 1 when the list of segments has been read for the first time.</summary>
+    /// <summary>Signals, by reaching 1, that the segment metadata has been loaded.</summary>
     private readonly OffsetMonitor _known;
 
-    /// <summary>By <see cref="BucketOperation"/>.</summary>
+    /// <summary>The current error, if any, for each <see cref="BucketOperation"/>.</summary>
     private readonly string?[] _problems = new string?[3];
 
     private volatile SegmentChain? _chain;
     private volatile CopyTrend _trend = new();
     private long _readFailedMs;
 
-    /// <summary>Outlasts the next try of a failed download, also if that hangs.</summary>
+    /// <summary>
+    /// The monotonic time until which the log counts as unreadable. It covers the retry of a failed download, even one that hangs.
+    /// </summary>
     private long _unreadableUntilMs = long.MinValue;
 
     public RemoteLog(Partition replica, TieringServices services)
@@ -76,8 +78,8 @@ public sealed class RemoteLog : IRemoteLog
         );
     }
 
-    /// <summary>Notes how the last operation of a kind has ended, and logs a new problem.</summary>
-    /// <param name="problem">The end of a sentence; null after a success.</param>
+    /// <summary>Records the outcome of an operation, and logs the first failure after a success.</summary>
+    /// <param name="problem">The error, as a clause; null after a success.</param>
     public void Report(BucketOperation operation, string? problem)
     {
         if (operation == BucketOperation.Read && problem is not null)
@@ -87,8 +89,8 @@ public sealed class RemoteLog : IRemoteLog
     }
 
     /// <summary>
-    /// Updates the <see cref="CopyTrend"/>, and forgets a read that failed a window ago: its reader may never come back. One call at a
-    /// time.
+    /// Updates the <see cref="CopyTrend"/>, and clears a read error older than one window, because the reader may never retry. Calls must
+    /// not overlap.
     /// </summary>
     public void Observe(bool hasCopyDue, long windowMs)
     {
@@ -98,13 +100,13 @@ public sealed class RemoteLog : IRemoteLog
             Report(BucketOperation.Read, problem: null);
     }
 
-    /// <summary>Reads the newest list of segments. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Refreshes the segment metadata. Throws <see cref="IOException"/>.</summary>
     public async Task RefreshAsync() => await _services.Catalog.RefreshAsync(Name.Id);
 
-    /// <summary>Lets readers in. Call it when the log has its epochs and its start offset by the list of segments.</summary>
+    /// <summary>Enables reads. Call it once the log's epochs and start offset reflect the segment metadata.</summary>
     public void OnKnown() => _known.Advance(1);
 
-    /// <summary>The chain for these epochs, by the last refresh; null before the first.</summary>
+    /// <summary>Returns the chain for these epochs as of the last refresh, or null before the first refresh.</summary>
     public SegmentChain? ChainOf(IReadOnlyList<EpochStart> history)
     {
         if (_services.Catalog.Find(Name.Id) is not { } segments)
@@ -141,7 +143,9 @@ public sealed class RemoteLog : IRemoteLog
         }
     }
 
-    /// <summary>False if retention has only just passed the offset.</summary>
+    /// <summary>
+    /// Reports an offset that no segment contains. Returns false, without reporting, if retention has just passed the offset.
+    /// </summary>
     private bool OnGap(long offset)
     {
         if (offset < Replica.Log.LogStartOffset)
@@ -151,8 +155,8 @@ public sealed class RemoteLog : IRemoteLog
     }
 
     /// <summary>
-    /// Follows the transaction indexes from the read on, through the bucket and then the disk, until an entry shows that no transaction
-    /// from below the end of the read was open any more. Returns null when it has them all, and otherwise the result of the read.
+    /// Collects the aborted transactions that overlap a read. It scans the remote, then the local transaction indexes until the last stable
+    /// offset reaches the end of the read. Returns null on success, or else the pending or failed read result.
     /// </summary>
     private ReadResult? CollectAborted(SegmentChain chain, LogView view, in LogRead read, long endOffset, List<AbortedTransaction> found)
     {
@@ -211,7 +215,10 @@ public sealed class RemoteLog : IRemoteLog
         return largestMs;
     }
 
-    /// <summary>All extents below the local start offset. A search that passed over a gap would make its consumer skip.</summary>
+    /// <summary>
+    /// Returns all extents below the local start offset. Throws <see cref="IOException"/> on a gap, which would make a consumer skip
+    /// records.
+    /// </summary>
     private async Task<IEnumerable<Extent>> ExtentsAsync(LogView view, CancellationToken cancellation)
     {
         for (var waitedMs = 0; _known.Current == 0 && waitedMs < 30_000 && !Replica.IsClosed; waitedMs += 250)
@@ -258,7 +265,7 @@ public sealed class RemoteLog : IRemoteLog
     }
 }
 
-/// <summary>What the tiered logs of a node share.</summary>
+/// <summary>The services shared by all tiered logs of a node.</summary>
 public sealed record TieringServices(
     NodeId Self,
     Bucket Bucket,

@@ -9,9 +9,9 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>
-/// What a reader needs of a segment's indexes: its aborted transactions, and a cut into pieces of some megabytes. Each cut is at an entry
-/// of the offset index, so a piece has whole batches, and is checked once with its download. The megabytes of indexes shrink to a few
-/// kilobytes that way. Thread-safe.
+/// A summary of a segment's indexes for readers: the aborted transactions, and the boundaries of the pieces to download. Each boundary is
+/// an offset index entry, so a piece contains whole batches and is validated once, on download. This reduces megabytes of indexes to a few
+/// kilobytes. Thread-safe.
 /// </summary>
 public sealed class SegmentOutline : IDownloaded
 {
@@ -22,10 +22,12 @@ public sealed class SegmentOutline : IDownloaded
     private readonly RemoteSegment _segment;
     private readonly List<Cut> _cuts;
 
-    /// <summary>No offset from here on is in an earlier piece. It becomes exact when the piece before has been downloaded.</summary>
+    /// <summary>An upper bound on the first offset of each piece. It becomes exact once the previous piece has been downloaded.</summary>
     private readonly long[] _firstOffsets;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> if the indexes contradict themselves or the segment.</summary>
+    /// <summary>
+    /// Builds the outline. Throws <see cref="InvalidDataException"/> if the indexes contradict themselves or the segment.
+    /// </summary>
     public SegmentOutline(RemoteSegment segment, SegmentManifest manifest, ReadOnlySpan<byte> indexes, int pieceBytes)
     {
         (_segment, Manifest) = (segment, manifest);
@@ -37,7 +39,7 @@ public sealed class SegmentOutline : IDownloaded
 
     public SegmentManifest Manifest { get; }
 
-    /// <summary>The transactions whose abort markers are in this segment, by their markers.</summary>
+    /// <summary>The transactions whose abort markers are in this segment, in marker order.</summary>
     public IReadOnlyList<AbortedTransaction> Aborted { get; }
 
     public int PieceCount => _cuts.Count;
@@ -45,13 +47,13 @@ public sealed class SegmentOutline : IDownloaded
     public long SizeBytes =>
         1_000 + (PieceCount * CutBytes) + (Aborted.Count * (long)CutBytes) + ((Manifest.CompressedPositions?.Length ?? 0) * sizeof(int));
 
-    /// <summary>The piece with this offset, or the one before it.</summary>
+    /// <summary>Returns the piece that contains the offset, or the piece before it.</summary>
     public int PieceFor(long offset) => Array.BinarySearch(_firstOffsets, offset) is var at && at >= 0 ? at : Math.Max(0, ~at - 1);
 
-    /// <summary>No earlier piece has a record with this timestamp or a larger one.</summary>
+    /// <summary>Returns the first piece that may contain a record at or after the timestamp.</summary>
     public int PieceForTimestamp(long timestampMs) => Math.Max(0, _cuts.FindLastIndex(cut => cut.LargestTimestampMs < timestampMs));
 
-    /// <summary>The bytes of the segment's file that a piece has.</summary>
+    /// <summary>Returns the byte range of a piece in the segment file.</summary>
     public (int Position, int Length) RangeOf(int piece) =>
         (_cuts[piece].Position, (piece + 1 < PieceCount ? _cuts[piece + 1].Position : _segment.SizeBytes) - _cuts[piece].Position);
 
@@ -96,7 +98,7 @@ public sealed class SegmentOutline : IDownloaded
     private static InvalidDataException Damage(long offset) => new($"its records are damaged near offset {offset}");
 
     /// <summary>
-    /// Each piece is as large as it can be without exceeding the size, since a pooled buffer would then be twice as large.
+    /// Splits the segment at offset index entries into the largest pieces within the size. Exceeding it would double the pooled buffer.
     /// </summary>
     private List<Cut> CutAtEntries(ReadOnlySpan<byte> entries, int pieceBytes)
     {
@@ -126,7 +128,9 @@ public sealed class SegmentOutline : IDownloaded
         }
     }
 
-    /// <summary>The time index gets its entries with those of the offset index, so it has the largest timestamp up to each cut.</summary>
+    /// <summary>
+    /// Sets the largest timestamp before each piece. The time index provides it, because both indexes get their entries together.
+    /// </summary>
     private void AddTimes(ReadOnlySpan<byte> entries)
     {
         var largestMs = long.MinValue;
@@ -169,11 +173,11 @@ public sealed class SegmentOutline : IDownloaded
 
     /// <summary>The start of a piece.</summary>
     /// <param name="IndexedOffset">The last offset of one of its first batches. For the first piece it is the start of the segment.</param>
-    /// <param name="LargestTimestampMs">No record before the piece has a larger one.</param>
+    /// <param name="LargestTimestampMs">An upper bound on the timestamps before the piece.</param>
     private readonly record struct Cut(int Position, long IndexedOffset, long LargestTimestampMs);
 }
 
-/// <summary>Whole batches of a segment that have been checked.</summary>
+/// <summary>A downloaded part of a segment that consists of whole, validated batches.</summary>
 /// <param name="NextOffset">The offset after the last of them.</param>
 public sealed record Piece(PooledBuffer Bytes, long NextOffset) : IDownloaded
 {

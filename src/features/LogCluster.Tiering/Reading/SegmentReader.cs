@@ -13,21 +13,21 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Reading;
 
 /// <summary>Reads the segments of one partition from the bucket, through the node's <see cref="DownloadCache"/>. Thread-safe.</summary>
-/// <param name="downloaded">Learns how each download has ended: with null, or with its fault.</param>
+/// <param name="downloaded">Called after each download with its exception, or with null on success.</param>
 public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<RemoteSegment, Exception?> downloaded)
 {
-    /// <summary>A piece that is larger would endanger the node. Only an offset index that is nearly empty leads to one.</summary>
+    /// <summary>The maximum piece size, which protects the node's memory. Only a nearly empty offset index yields larger pieces.</summary>
     private const int PieceBytesMax = 256 << 20;
 
-    /// <summary>With the default of <c>index.interval.bytes</c> a segment has so many bytes for each byte of its indexes.</summary>
+    /// <summary>The ratio of segment size to index size at the default <c>index.interval.bytes</c>.</summary>
     private const int BytesPerIndexByte = 200;
 
     private const int OutlinePiece = -1;
 
-    /// <summary>With several downloads ahead of a reader, some flow while the others wait for their first byte.</summary>
+    /// <summary>The number of pieces to prefetch. Overlapping downloads hide the first-byte latency.</summary>
     private const int PrefetchCount = 4;
 
-    /// <summary>What a read returns for a download that is not here.</summary>
+    /// <summary>Converts a cache miss to a pending or failed read result.</summary>
     public static ReadResult ResultOf(in Lookup missing) =>
         missing.Fault switch
         {
@@ -36,7 +36,9 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             _ => ReadResult.Failed(ErrorCode.KafkaStorageError),
         };
 
-    /// <summary>An outline needs no pin. Null if it is not here; <paramref name="missing"/> then says why.</summary>
+    /// <summary>
+    /// Returns a segment's cached outline, which needs no pin. On a miss, returns null with the reason in <paramref name="missing"/>.
+    /// </summary>
     public SegmentOutline? FindOutline(RemoteSegment segment, Principal? user, out Lookup missing)
     {
         using var lookup = cache.Find(OutlineOf(segment), user);
@@ -45,10 +47,10 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     /// <summary>
-    /// Reads from one piece, and prefetches the next ones. A result without batches has the end of the extent as its next offset if there
-    /// are no more in it. It lists no aborted transactions, but an empty list says that none of its batches is in a transaction.
+    /// Reads from one piece and prefetches the following pieces. If the extent has no more batches, the result is empty and its next offset
+    /// is the extent's end. The aborted transaction list is empty if no batch is transactional, and null otherwise.
     /// </summary>
-    /// <param name="next">The segment that follows; null if the disk does.</param>
+    /// <param name="next">The next remote segment; null if the local log follows.</param>
     public ReadResult Read(Extent extent, RemoteSegment? next, in LogRead read)
     {
         if (FindOutline(extent.Segment, read.User, out var missing) is not { } outline)
@@ -82,7 +84,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             cache.Find(OutlineOf(next), user, isPrefetch: true);
     }
 
-    /// <summary>Takes over the pin.</summary>
+    /// <summary>Returns the batches of a piece that satisfy the read. Takes ownership of the pin.</summary>
     private static ReadResult Slice(IPin pin, Piece piece, long endOffset, in LogRead read)
     {
         var (from, to, nextOffset, hasTransaction) = (0, 0, read.Offset, false);
@@ -111,7 +113,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         return ReadResult.Empty(nextOffset);
     }
 
-    /// <summary>The first record of an extent with this timestamp or a larger one. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Returns the extent's first record at or after the timestamp, or null. Throws <see cref="IOException"/>.</summary>
     public async Task<FoundRecord?> FindByTimestampAsync(Extent extent, long timestampMs, Principal? user, CancellationToken cancellation)
     {
         var outline = await LoadOutlineAsync(extent.Segment, user, cancellation);
@@ -141,8 +143,8 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     /// <summary>
-    /// The largest timestamp of an extent; -1 without any. If that of its segment lies outside, as after DeleteRecords, it reads the whole
-    /// extent. Throws <see cref="IOException"/>.
+    /// Returns the largest timestamp in an extent, or -1. Scans the whole extent if the segment's maximum lies outside it, as after
+    /// DeleteRecords. Throws <see cref="IOException"/>.
     /// </summary>
     public async Task<long> FindMaxTimestampAsync(Extent extent, Principal? user, CancellationToken cancellation)
     {
@@ -168,7 +170,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         return largestMs;
     }
 
-    /// <summary>The epochs and the producers at the end of a segment. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Downloads the leader epochs and the producer snapshot at the end of a segment. Throws <see cref="IOException"/>.</summary>
     public async Task<ReplicaStart> LoadStartAsync(RemoteSegment segment)
     {
         var download = OutlineOf(segment) with { Key = new(segment.Id, OutlinePiece - 1), Run = () => ReportAsync(segment, RunAsync) };

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Tiering.Reading;
 
-/// <summary>What a node logs about its bucket.</summary>
+/// <summary>The log events of tiered storage.</summary>
 public static partial class TieringEvents
 {
     [LoggerMessage(

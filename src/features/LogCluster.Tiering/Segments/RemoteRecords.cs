@@ -7,8 +7,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Tiering.Segments;
 
 /// <summary>
-/// The records of <c>__remote_log_metadata</c>, as Kafka writes them (KIP-405). A value has the version of the frame, the type and the
-/// version of the message as unsigned varints, and then the message. Keys are neither written nor read. Pure.
+/// Encodes and applies <c>__remote_log_metadata</c> records in Kafka's format (KIP-405). A value contains the frame version, message type
+/// and message version as unsigned varints, followed by the message. Keys are neither written nor read. Pure.
 /// </summary>
 public static class RemoteRecords
 {
@@ -17,7 +17,7 @@ public static class RemoteRecords
     private const uint UpdateType = 1;
     private const uint DeletionType = 2;
 
-    /// <summary>The partition of that topic with the records of a partition: murmur2 of the hash code that Java gives it.</summary>
+    /// <summary>Returns the metadata topic partition that stores a partition's records: murmur2 of its Java hash code.</summary>
     public static int ShardOf(TopicIdPartition id, int shardCount)
     {
         Span<byte> key = stackalloc byte[sizeof(int)];
@@ -89,7 +89,7 @@ public static class RemoteRecords
             }
         );
 
-    /// <summary>DELETE_PARTITION_MARKED.</summary>
+    /// <summary>Encodes a DELETE_PARTITION_MARKED record.</summary>
     public static byte[] OfTopicDeletion(RemotePartition partition, NodeId broker, long wallClockMs) =>
         Encode(
             DeletionType,
@@ -107,8 +107,8 @@ public static class RemoteRecords
         );
 
     /// <summary>
-    /// Returns the partition that a record is about, with its segments after it. Null for a value that is no such record, and for an
-    /// update whose segment is unknown: somebody may have trimmed the topic.
+    /// Applies a record, and returns the affected partition with its updated segments. Returns null for an invalid record, or for an update
+    /// of an unknown segment, which can occur if the topic was trimmed.
     /// </summary>
     /// <param name="seenMs">See <see cref="RemoteSegment.SeenMs"/>.</param>
     public static (TopicIdPartition Id, PartitionSegments Segments)? Apply(
@@ -188,7 +188,7 @@ public static class RemoteRecords
         };
     }
 
-    /// <summary>A null array would become empty bytes.</summary>
+    /// <summary>Returns the custom metadata, preserving null. The implicit conversion would turn a null array into empty bytes.</summary>
     private static ReadOnlyMemory<byte>? CustomMetadataOf(RemoteSegment segment) =>
         segment.CustomMetadata is { } bytes ? new ReadOnlyMemory<byte>?(bytes) : null;
 

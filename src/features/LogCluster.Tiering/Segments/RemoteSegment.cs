@@ -4,8 +4,8 @@ using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Tiering.Segments;
 
-/// <summary>One try to copy a segment to the bucket, as <c>__remote_log_metadata</c> describes it (KIP-405). Immutable.</summary>
-/// <param name="Id">New for each try, so that no leader can overwrite the objects of another.</param>
+/// <summary>The metadata of one attempt to upload a segment, as stored in <c>__remote_log_metadata</c> (KIP-405). Immutable.</summary>
+/// <param name="Id">Unique per upload attempt, so that no leader can overwrite the objects of another.</param>
 /// <param name="EndOffset">The offset after its last record.</param>
 /// <param name="Epochs">The leader epochs of its records, ascending.</param>
 public sealed record RemoteSegment(
@@ -20,25 +20,25 @@ public sealed record RemoteSegment(
 {
     public SegmentState State { get; init; }
 
-    /// <summary>When it got this state, by the wall clock of the broker that wrote it.</summary>
+    /// <summary>The time of the last state change, by the wall clock of the broker that wrote it.</summary>
     public long EventMs { get; init; }
 
-    /// <summary>When this node read the record of its start, on the monotonic clock. The clocks of other brokers may be wrong.</summary>
+    /// <summary>The monotonic time at which this node read the upload's start record. The clocks of other brokers may be wrong.</summary>
     public long SeenMs { get; init; }
 
-    /// <summary>It may have abort markers. Older versions of Kafka do not say.</summary>
+    /// <summary>Whether the segment may contain abort markers. Older Kafka versions do not record this.</summary>
     public bool MayHaveAborts { get; init; }
 
-    /// <summary>The notes of the plug-in, which may name another key.</summary>
+    /// <summary>The storage plugin's metadata, which may override the object keys.</summary>
     public byte[]? CustomMetadata { get; init; }
 
-    /// <summary>CRC-32C of its manifest and then its indexes; null for a copy that Kafka made.</summary>
+    /// <summary>The CRC-32C of the manifest followed by the indexes; null if Kafka uploaded the segment.</summary>
     public uint? Checksum { get; init; }
 
-    /// <summary>It is known that each of its offsets is in a batch.</summary>
+    /// <summary>Whether the segment is known to have no offset gaps between its batches.</summary>
     public bool IsGapless { get; init; }
 
-    /// <summary><see cref="LeaderEpoch.None"/> below its first epoch.</summary>
+    /// <summary>Returns the leader epoch at an offset, or <see cref="LeaderEpoch.None"/> below the first epoch.</summary>
     public LeaderEpoch EpochAt(long offset) =>
         Epochs.LastOrDefault(entry => entry.StartOffset <= offset, new EpochStart(LeaderEpoch.None, 0)).Epoch;
 }
@@ -50,8 +50,8 @@ public sealed record RemotePartition(string Topic, TopicIdPartition Id)
 }
 
 /// <summary>
-/// The life of a <see cref="RemoteSegment"/>, with the numbers of Kafka. Each state can follow the one before, and a deletion can also
-/// start before the copy has finished. Only a finished copy is read.
+/// The lifecycle states of a <see cref="RemoteSegment"/>, with Kafka's numbers. They occur in order, except that deletion can start before
+/// the upload finishes. Only finished uploads are read.
 /// </summary>
 public enum SegmentState
 {
@@ -66,15 +66,15 @@ public sealed record PartitionSegments(ImmutableSortedDictionary<Uuid, RemoteSeg
 {
     public static PartitionSegments None { get; } = new(ImmutableSortedDictionary<Uuid, RemoteSegment>.Empty);
 
-    /// <summary>The highest end of a finished copy whose deletion has started. It is the evidence that a gap is meant.</summary>
+    /// <summary>The highest end offset of an uploaded segment whose deletion has started. It proves that a gap is intentional.</summary>
     public long DeletedEndOffset { get; init; }
 
-    /// <summary>A broker has seen the deletion of the topic.</summary>
+    /// <summary>Whether a broker has seen the deletion of the topic.</summary>
     public bool IsTopicDeleted { get; init; }
 
     public IEnumerable<RemoteSegment> Finished => ById.Values.Where(segment => segment.State == SegmentState.CopyFinished);
 
-    /// <summary>Adds a try. A record that is repeated changes nothing.</summary>
+    /// <summary>Adds an upload attempt. Ignores a duplicate record.</summary>
     public PartitionSegments With(RemoteSegment started) =>
         ById.ContainsKey(started.Id) || started.State == SegmentState.DeleteFinished
             ? this
@@ -83,8 +83,8 @@ public sealed record PartitionSegments(ImmutableSortedDictionary<Uuid, RemoteSeg
                 ById = ById.Add(started.Id, started),
             };
 
-    /// <summary>Applies a new state, unless it cannot follow the present one.</summary>
-    /// <param name="isSweep">The writer took the segment for a try that was given up.</param>
+    /// <summary>Applies a state transition. Ignores an invalid transition.</summary>
+    /// <param name="isSweep">Whether the writer considered the upload abandoned.</param>
     public PartitionSegments With(RemoteSegment changed, bool isSweep) =>
         (ById[changed.Id].State, changed.State) switch
         {

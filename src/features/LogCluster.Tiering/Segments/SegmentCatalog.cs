@@ -9,8 +9,8 @@ using LogCluster.Records;
 namespace LogCluster.Tiering.Segments;
 
 /// <summary>
-/// This node's copy of <c>__remote_log_metadata</c>, as far as it needs it. It follows no partition of that topic by itself: a caller
-/// that is about to decide something first refreshes it, and then knows all that was committed before. Thread-safe.
+/// This node's on-demand cache of <c>__remote_log_metadata</c>. It does not tail the topic: callers refresh it before a decision, and then
+/// see everything committed before the refresh. Thread-safe.
 /// </summary>
 /// <param name="findOrCreateTopic">Returns the topic; null if it cannot be created now.</param>
 public sealed class SegmentCatalog(
@@ -27,23 +27,23 @@ public sealed class SegmentCatalog(
 
     private TopicImage? Topic => image().FindTopic(InternalTopic.RemoteLogMetadata.Name);
 
-    /// <summary>The segments of a partition as of the last refresh; null before the first.</summary>
+    /// <summary>Returns the segments of a partition as of the last refresh; null before the first.</summary>
     public PartitionSegments? Find(TopicIdPartition id) =>
         Topic is { } topic ? ShardOf(topic, id).Published?.GetValueOrDefault(id, PartitionSegments.None) : null;
 
     /// <summary>
-    /// Returns the segments of a partition with all that was committed before this call. Throws <see cref="IOException"/>.
+    /// Refreshes and returns a partition's segments, including all changes committed before this call. Throws <see cref="IOException"/>.
     /// </summary>
     public async Task<PartitionSegments> RefreshAsync(TopicIdPartition id) =>
         (await RefreshAsync(ShardOf(await TopicAsync(), id))).GetValueOrDefault(id, PartitionSegments.None);
 
-    /// <summary>The same for all partitions whose records are in one partition of the topic.</summary>
+    /// <summary>Refreshes one metadata topic partition, and returns the segments of every partition that it covers.</summary>
     public async Task<IEnumerable<PartitionSegments>> RefreshShardAsync(int index) =>
         (await RefreshAsync(ShardAt(await TopicAsync(), index))).Values;
 
     /// <summary>
-    /// Appends a record about a partition, and returns its segments after that. Throws <see cref="IOException"/>; the record may then have
-    /// been appended or not.
+    /// Appends a metadata record and returns the partition's updated segments. Throws <see cref="IOException"/>, in which case the record
+    /// may still have been appended.
     /// </summary>
     public async Task<PartitionSegments> WriteAsync(TopicIdPartition id, byte[] value, long wallClockMs)
     {

@@ -4,15 +4,17 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Tiering.Segments;
 
 /// <summary>
-/// The segments in the bucket that make up one log, as ranges that do not overlap. The bucket may have more: each leader copies its own
-/// segments, whose bounds differ, and an unclean election leaves records of a log that no longer exists. So each segment is first cut to
-/// what it shares with the log's epochs, and then to what the segments that start before it leave over. Immutable.
+/// The remote segments of one log, as non-overlapping offset ranges. The object store may contain more: each leader uploads segments with
+/// its own boundaries, and an unclean election leaves divergent records. Each segment is therefore clipped to the log's leader epochs, and
+/// then to the range that earlier segments do not cover. Immutable.
 /// </summary>
 public sealed class SegmentChain
 {
     private readonly List<Extent> _extents = [];
 
-    /// <summary>The ends of the segments that the log shares to their end. Only there can a new replica begin.</summary>
+    /// <summary>
+    /// The end offsets of the segments that match the log up to their end. A new replica can start only at these offsets.
+    /// </summary>
     private readonly List<long> _wholeEnds = [];
 
     public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringFailpoints rules)
@@ -38,7 +40,7 @@ public sealed class SegmentChain
 
     public IReadOnlyList<Extent> Extents => _extents;
 
-    /// <summary>The extents with offsets in a range, cut to it.</summary>
+    /// <summary>Returns the extents that overlap an offset range, clipped to that range.</summary>
     public IEnumerable<Extent> Within(long fromOffset, long endOffset)
     {
         for (
@@ -49,7 +51,7 @@ public sealed class SegmentChain
             yield return new(_extents[i].Segment, Math.Max(_extents[i].FromOffset, fromOffset), Math.Min(_extents[i].EndOffset, endOffset));
     }
 
-    /// <summary>The first offset from this one on that the bucket lacks.</summary>
+    /// <summary>Returns the first offset at or after this one that is missing from the object store.</summary>
     public long EndOfRunFrom(long offset)
     {
         for (var i = IndexOfFirstEndingAbove(offset); i < _extents.Count && _extents[i].FromOffset <= offset; i++)
@@ -58,8 +60,8 @@ public sealed class SegmentChain
     }
 
     /// <summary>
-    /// As <see cref="EndOfRunFrom"/>, but only up to where a new replica can begin. After an unclean election the run may end within a
-    /// segment of another log, and a disk must keep those records.
+    /// Returns <see cref="EndOfRunFrom"/>, rounded down to an offset at which a new replica can start. After an unclean election the range
+    /// may end inside a divergent segment, and those records must stay on disk.
     /// </summary>
     public long CopiedEndFrom(long offset)
     {
@@ -83,8 +85,8 @@ public sealed class SegmentChain
     }
 
     /// <summary>
-    /// The epochs between the log start offset and the oldest known epoch, from the segments that lead up to it. Where several do, the one
-    /// with the latest epoch counts: its leader was elected after the others.
+    /// Recovers the leader epochs between the log start offset and the oldest known epoch from remote segments. Among overlapping segments
+    /// the latest epoch wins, because its leader was elected last.
     /// </summary>
     public List<EpochStart> FindEarlierEpochs(long logStartOffset, long localStartOffset)
     {
@@ -109,6 +111,6 @@ public sealed class SegmentChain
 /// <summary>The offsets of a log that are read from one segment.</summary>
 public sealed record Extent(RemoteSegment Segment, long FromOffset, long EndOffset)
 {
-    /// <summary>Its part of the segment's size, estimated by the offsets.</summary>
+    /// <summary>The extent's share of the segment size, estimated from the offsets.</summary>
     public long SizeBytes => (long)((double)Segment.SizeBytes * (EndOffset - FromOffset) / (Segment.EndOffset - Segment.StartOffset));
 }

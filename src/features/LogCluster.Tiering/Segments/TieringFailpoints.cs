@@ -2,16 +2,21 @@ using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Tiering.Segments;
 
-/// <summary>The rules behind the promises of tiered storage. Only the simulator replaces them, to prove that its checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs into tiered storage. The defaults are the production behavior; only tests and the simulator override them,
+/// to prove that their checks detect each bug.
+/// </summary>
 public class TieringFailpoints
 {
     public static readonly TieringFailpoints Right = new();
 
-    /// <summary>The objects of an unfinished copy may be missing, or may be deleted at any moment.</summary>
+    /// <summary>
+    /// Returns whether a segment is readable. The objects of an unfinished upload may be missing, or be deleted at any time.
+    /// </summary>
     public virtual bool Counts(RemoteSegment segment) => segment.State == SegmentState.CopyFinished;
 
     /// <summary>
-    /// The offset up to which a segment has the records of a log with these epochs; its start offset if it has none. Two logs that have
+    /// Returns the offset up to which a segment matches a log with these epochs, or its start offset if nothing matches. Two logs that have
     /// the same epoch at an offset are equal up to there (KIP-101). After an unclean election the rest of a segment belongs to another log.
     /// </summary>
     public virtual long SharedEndOffset(RemoteSegment segment, IReadOnlyList<EpochStart> history)
@@ -32,9 +37,11 @@ public class TieringFailpoints
         return segment.StartOffset;
     }
 
-    /// <summary>After so many intervals of the manager, ten minutes by default, the puts of a former leader have ended.</summary>
+    /// <summary>
+    /// The number of task intervals, ten minutes by default, after which a former leader's unfinished upload counts as abandoned.
+    /// </summary>
     public virtual int AbandonedAfterIntervals => 20;
 
-    /// <summary>The marker that aborts a record may lie in any later segment, also on disk.</summary>
+    /// <summary>Whether reads search later segments for abort markers, which may be in any later remote or local segment.</summary>
     public virtual bool SeeksAbortsInLaterSegments => true;
 }

@@ -7,9 +7,10 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Upkeep;
 
 /// <summary>
-/// Removes the segments of deleted topics. That a topic is missing from the metadata proves nothing: this node may be behind, or the
-/// metadata may have been recovered from a loss. So the brokers that see a deletion record it in <c>__remote_log_metadata</c>, and the
-/// leader of that record's partition deletes the segments. <see cref="Note"/> is for any thread, the rest for the loop of the manager.
+/// Deletes the remote segments of deleted topics. A topic's absence from the metadata proves nothing: this node may lag, or the metadata
+/// may have been recovered after a loss. Brokers that observe a deletion therefore record it in <c>__remote_log_metadata</c>, and the
+/// leader of that record's partition deletes the segments. <see cref="Note"/> is thread-safe; only the manager's loop uses the other
+/// members.
 /// </summary>
 internal sealed class DeletedTopics(TieringServices services)
 {
@@ -19,7 +20,7 @@ internal sealed class DeletedTopics(TieringServices services)
     /// <summary>The deletions that this node has seen, and not recorded yet.</summary>
     private readonly List<Deletion> _notes = [];
 
-    /// <summary>The sweep under way; it never fails.</summary>
+    /// <summary>The running cleanup task, which never faults.</summary>
     public Task Sweep { get; private set; } = Task.CompletedTask;
 
     public bool HasNotes
@@ -31,7 +32,9 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    /// <summary>Notes the partitions that this node had a replica of, or the records for. Some of those brokers will be up.</summary>
+    /// <summary>
+    /// Queues a deletion record for each partition whose replica or segment metadata this node hosted. Some such broker will be up.
+    /// </summary>
     /// <param name="catalog"><c>__remote_log_metadata</c>; without it there are no segments.</param>
     public void Note(TopicImage deleted, bool wasTiered, TopicImage? catalog)
     {
@@ -50,8 +53,8 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    /// <summary>Does nothing while the last sweep runs.</summary>
-    /// <param name="abandonedBeforeMs">A copy that was seen after this monotonic time may still put its objects.</param>
+    /// <summary>Starts a cleanup pass, unless the previous pass is still running.</summary>
+    /// <param name="abandonedBeforeMs">Uploads first seen after this monotonic time may still be running.</param>
     public void StartSweep(TopicImage? catalog, long abandonedBeforeMs, NodeFailures failures)
     {
         if (!Sweep.IsCompleted)
@@ -97,7 +100,7 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    /// <summary>A partition whose objects cannot be deleted holds up no other.</summary>
+    /// <summary>Deletes the segments of one partition. A failure is logged and does not block other partitions.</summary>
     private async Task DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
     {
         Invariant.Check(deleted.IsTopicDeleted);

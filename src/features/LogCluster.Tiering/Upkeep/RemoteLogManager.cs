@@ -14,14 +14,14 @@ using LogCluster.Tiering.Reading;
 namespace LogCluster.Tiering.Upkeep;
 
 /// <summary>
-/// Keeps the tiered logs of a node (KIP-405). One loop takes turns, at least each second:
+/// Manages the tiered logs of a node (KIP-405). One loop runs these steps, at least once a second while there are tiered logs:
 /// <list type="number">
 /// <item>It finds the replicas of tiered topics, and gives each a <see cref="RemoteLog"/>.</item>
 /// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierMaintenance"/>.</item>
-/// <item>It starts the next copy or deletion of each partition that it leads, a few at a time, beside the loop.</item>
+/// <item>It starts the next upload or deletion of each partition that it leads, a few at a time, in the background.</item>
 /// </list>
-/// Partitions whose last copy has failed try one at a time, with growing pauses, because each try leaves a record that stays for good. The
-/// others go on. Started and stopped once; <see cref="Apply"/> and <see cref="Led"/> are for any thread.
+/// Partitions whose last upload failed retry one at a time with backoff, because each attempt leaves a permanent record. Other partitions
+/// are unaffected. Started and stopped once; <see cref="Apply"/> and <see cref="Led"/> are thread-safe.
 /// </summary>
 public sealed class RemoteLogManager(TieringServices services, PartitionTable partitions, LiveConfig config, NodeRuntime runtime)
 {
@@ -31,7 +31,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private const int PauseMsMin = 500;
     private const int PauseMsMax = 30_000;
 
-    /// <summary>Copies that fall behind for so many intervals, five minutes by default, are a problem.</summary>
+    /// <summary>The number of task intervals, five minutes by default, after which lagging uploads are reported.</summary>
     private const int TrendIntervals = 10;
 
     private readonly AsyncSignal _wakes = new(services.Time);
@@ -50,10 +50,10 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private long AbandonedBeforeMs => MonotonicMs - (services.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
 
-    /// <summary>The tiered partitions that this node leads.</summary>
+    /// <summary>The status of each tiered partition that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);
 
-    /// <summary>Takes an image that the partitions have applied.</summary>
+    /// <summary>Applies a metadata image. Call it after the partitions have applied the image.</summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         foreach (var gone in touched.Where(id => image.FindTopic(id) is null).Select(_image.FindTopic).OfType<TopicImage>())
@@ -63,14 +63,16 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             Wake();
     }
 
-    /// <summary>A topic whose tiering was turned off has segments until its leaders have deleted them.</summary>
+    /// <summary>
+    /// Returns whether a topic may have remote segments. After tiering is disabled, they remain until the leaders delete them.
+    /// </summary>
     private bool MayHaveSegments(MetadataImage image, string topic)
     {
         var overrides = image.ConfigsOf(ConfigResource.Topic(topic));
         return TopicConfigs.IsTiered(overrides) || new TopicConfigs(config.Current, overrides).RemoteLogDeleteOnDisable;
     }
 
-    /// <summary>Runs until <see cref="Stop"/>, and then until no transfer uses a log.</summary>
+    /// <summary>Runs the maintenance loop until <see cref="Stop"/>, then waits for the running transfers.</summary>
     public async Task RunAsync()
     {
         var sweptMs = MonotonicMs;
@@ -242,7 +244,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
     }
 
-    /// <summary>Goes on until a segment waits for its copy, which matters more.</summary>
+    /// <summary>Deletes the deletable segments of a log. Stops early when an upload is due, because uploads have priority.</summary>
     private async Task DeleteAsync(TierMaintenance log)
     {
         var (replica, epoch, deletable, wasTiered) = (log.Remote.Replica, log.Epoch, log.Deletable, log.Remote.Replica.Log.Config.IsTiered);
@@ -256,7 +258,9 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
     }
 
-    /// <summary>Afterwards the log is due, because the next transfer depends on the result of this one.</summary>
+    /// <summary>
+    /// Runs a transfer, reports its outcome and schedules a maintenance pass, because the next transfer depends on the result.
+    /// </summary>
     private async Task RunAsync(TierMaintenance log, BucketOperation operation, Func<Task> transfer)
     {
         var replica = log.Remote.Replica;
@@ -287,6 +291,6 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         Wake();
     }
 
-    /// <summary>The number of copies that have failed since the last retry that succeeded, and when the next one may begin.</summary>
+    /// <summary>The number of failed uploads since the last successful retry, and the earliest time of the next retry.</summary>
     private sealed record CopyFailures(int Count, long RetryAtMs);
 }

@@ -10,15 +10,17 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Upkeep;
 
 /// <summary>
-/// The two changes of the bucket. Each lies between two records of <c>__remote_log_metadata</c>, so that topic knows every object that may
-/// exist, and a change that was interrupted can be completed by anybody. Both throw <see cref="IOException"/>. Thread-safe.
+/// Uploads and deletes remote segments. Each operation writes a <c>__remote_log_metadata</c> record before and after it, so that topic
+/// lists every object that may exist and any broker can clean up after an interruption. Both throw <see cref="IOException"/>. Thread-safe.
 /// </summary>
 internal sealed class SegmentTransfers(TieringServices services)
 {
     private long WallClockMs => services.Time.WallClockMs();
 
-    /// <param name="id">A new one for each try.</param>
-    /// <param name="isLeading">A former leader stops its copy. That only saves work: the epochs decide whose records a segment has.</param>
+    /// <param name="id">A unique id for this upload attempt.</param>
+    /// <param name="isLeading">
+    /// Aborts the upload when it returns false. This only saves work: epochs decide which records are valid.
+    /// </param>
     public async Task CopyAsync(RemotePartition partition, SegmentCopy copy, Uuid id, Func<bool> isLeading)
     {
         var startedAt = services.Time.GetTimestamp();
@@ -85,8 +87,8 @@ internal sealed class SegmentTransfers(TieringServices services)
     }
 
     /// <summary>
-    /// Deletes a segment in any state. If the caller knows it as unfinished and it has finished since, it stays: other replicas may have
-    /// deleted their copies already.
+    /// Deletes a segment in any state. Keeps it if its upload finished after the caller saw it as unfinished, because other replicas may
+    /// already have deleted their local copies.
     /// </summary>
     public async Task DeleteAsync(RemoteSegment segment)
     {
@@ -110,7 +112,7 @@ internal sealed class SegmentTransfers(TieringServices services)
 
     /// <summary>Records that the topic of a partition is gone, so that its segments are deleted whatever happens to this node.</summary>
     /// <param name="wasTiered">
-    /// A copy may have been about to start. Other partitions need a record only if they still have segments.
+    /// Whether an upload may have been about to start. Other partitions need a record only if they still have segments.
     /// </param>
     public async Task MarkDeletedAsync(RemotePartition partition, bool wasTiered)
     {
@@ -131,7 +133,7 @@ internal sealed class SegmentTransfers(TieringServices services)
         return services.Bucket.DeleteAsync(segment);
     }
 
-    /// <summary>Returns the segment as the topic has it after the record; null if it has none.</summary>
+    /// <summary>Writes a metadata record and returns the segment's resulting state, or null if the segment is no longer listed.</summary>
     private async Task<RemoteSegment?> WriteAsync(RemoteSegment segment, byte[] record) =>
         (await services.Catalog.WriteAsync(segment.Partition.Id, record, WallClockMs)).ById.GetValueOrDefault(segment.Id);
 }

@@ -7,14 +7,14 @@ using LogCluster.Tiering.Segments;
 namespace LogCluster.Tiering.Upkeep;
 
 /// <summary>
-/// The decisions for one replica of a tiered log. They need the list of segments, but never the bucket, so retention goes on while that is
-/// away. Belongs to the loop of the <see cref="RemoteLogManager"/>.
+/// Runs the maintenance passes for one replica of a tiered log. A pass needs only segment metadata, so retention continues during an object
+/// store outage. Owned by the loop of the <see cref="RemoteLogManager"/>.
 /// <list type="number">
-/// <item>Each replica finds how far the bucket has its records, and deletes the segments that need not stay on its disk.</item>
-/// <item>The leader applies the whole retention by moving the log start offset, which its followers take over.</item>
-/// <item>The leader then deletes what is below that offset in the bucket.</item>
+/// <item>Each replica determines the uploaded end offset, and deletes the segments that need not stay on its disk.</item>
+/// <item>The leader applies total retention by advancing the log start offset, which its followers adopt.</item>
+/// <item>The leader then deletes the remote segments below that offset.</item>
 /// </list>
-/// The log start offset moves only for a reason that a record shows. That a segment is missing from the list is none.
+/// The log start offset advances only on the evidence of a metadata record, never because a segment is missing.
 /// </summary>
 internal sealed class TierMaintenance(RemoteLog remote)
 {
@@ -22,47 +22,49 @@ internal sealed class TierMaintenance(RemoteLog remote)
 
     public RemoteLog Remote => remote;
 
-    /// <summary>When it next looks at the log, on the monotonic clock, unless a segment rolls before.</summary>
+    /// <summary>The monotonic time of the next maintenance pass, unless a segment rolls earlier.</summary>
     public long DueMs { get; set; }
 
-    /// <summary>The leader epoch of its last look.</summary>
+    /// <summary>The leader epoch during the last maintenance pass.</summary>
     public LeaderEpoch Epoch { get; private set; } = LeaderEpoch.None;
 
-    /// <summary>When it may next copy, and delete. A failure of one does not hold up the other.</summary>
+    /// <summary>The earliest monotonic times of the next upload and the next deletion. A failure of one does not delay the other.</summary>
     public (long CopyMs, long DeleteMs) RetryAt { get; set; }
 
-    /// <summary>The segments that its last look has found to delete, oldest first.</summary>
+    /// <summary>Remote segments to delete, oldest first, as of the last maintenance pass.</summary>
     public IReadOnlyList<RemoteSegment> Deletable { get; private set; } = [];
 
-    /// <summary>The copy or deletion under way; it never fails.</summary>
+    /// <summary>The running upload or deletion. The task never faults.</summary>
     public Task Transfer { get; set; } = Task.CompletedTask;
 
-    /// <summary>A transfer has ended, and no look has seen its result yet. The transfer sets it, from any thread.</summary>
+    /// <summary>Whether a transfer has completed since the last maintenance pass. The transfer sets it, from any thread.</summary>
     public bool HasTransferred
     {
         get => _hasTransferred;
         set => _hasTransferred = value;
     }
 
-    /// <summary>The bucket has not taken its last copy.</summary>
+    /// <summary>Whether the last upload failed.</summary>
     public bool HasCopyFailed { get; set; }
 
-    /// <summary>When its last transfer began, so that the partitions take turns.</summary>
+    /// <summary>The start time of the last transfer, for round-robin scheduling of partitions.</summary>
     public long TransferredMs { get; set; }
 
     private Partition Replica => remote.Replica;
 
     private PartitionLog Log => Replica.Log;
 
-    /// <summary>A sealed segment waits for its copy, which a follower learns of only by looking.</summary>
+    /// <summary>Whether a sealed segment has not been uploaded yet. A follower detects the upload only by polling.</summary>
     public bool AwaitsCopy =>
         Log.Config.Tier is { IsCopyDisabled: false }
         && Math.Max(Log.Tier.CopiedEndOffset, Log.LocalStartOffset) < Log.View.ActiveBaseOffset;
 
-    /// <summary>Acts on a list of segments that was refreshed under this epoch. Throws <see cref="IOException"/>.</summary>
-    /// <param name="abandonedBeforeMs">A copy that was seen before this monotonic time and has not finished was given up.</param>
+    /// <summary>
+    /// Runs one maintenance pass on segment metadata that was refreshed in this leader epoch. Throws <see cref="IOException"/>.
+    /// </summary>
+    /// <param name="abandonedBeforeMs">Unfinished uploads first seen before this monotonic time are abandoned.</param>
     /// <param name="isRegular">
-    /// An interval has passed since the last look. If every look could roll, each copy would cause the next.
+    /// Whether a full interval has elapsed. If every pass could roll a segment, each upload would trigger the next.
     /// </param>
     public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace, bool isRegular)
     {
@@ -134,7 +136,9 @@ internal sealed class TierMaintenance(RemoteLog remote)
         }
     }
 
-    /// <summary>Each offset counts once: in the bucket below the local start offset, and on the disk from there on.</summary>
+    /// <summary>
+    /// Applies time and size retention. Each offset counts once: as remote below the local start offset, and as local from there on.
+    /// </summary>
     private void ApplyRetention(SegmentChain chain, LogView view, long wallClockMs)
     {
         var config = Log.Config;
@@ -168,7 +172,8 @@ internal sealed class TierMaintenance(RemoteLog remote)
         && wallClockMs - segment.MaxTimestampMs > retentionMs;
 
     /// <summary>
-    /// A segment outside the chain may be of a replaced log, or its epochs may be lost here. So it stays for the retention.
+    /// Returns a predicate for deletable segments. A segment outside the chain is kept until retention expires it: it may be divergent, or
+    /// this replica may have lost its epochs.
     /// </summary>
     private Func<RemoteSegment, bool> IsDeletable(SegmentChain chain, bool isTiered, long wallClockMs, long abandonedBeforeMs)
     {
