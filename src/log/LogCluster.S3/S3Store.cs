@@ -13,12 +13,12 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.S3;
 
 /// <summary>
-/// A bucket of S3. A large object goes in parts, each with its MD5, which the store checks before it accepts the part. Credentials that the
-/// location lacks come from the usual sources: the environment, the profile, a web identity, or the machine's role. Thread-safe.
+/// An object store backed by an S3 bucket. Large objects use multipart uploads, and the store verifies each part's MD5. If the address has
+/// no credentials, they come from the environment, the profile, a web identity or the instance role. Thread-safe.
 /// </summary>
 public sealed class S3Store(S3Address location) : IObjectStore
 {
-    /// <summary>S3 takes parts from 5 MiB on.</summary>
+    /// <summary>The part size of multipart uploads. S3 requires at least 5 MiB.</summary>
     private const int PartBytes = 8 << 20;
 
     private readonly Lock _lock = new();
@@ -43,7 +43,7 @@ public sealed class S3Store(S3Address location) : IObjectStore
             return (AmazonWebServiceResponse)await client.PutObjectAsync(request, cancellation);
         });
 
-    /// <summary>After a failure the parts stay until <see cref="AbortPutsAsync"/>, which also covers a node that was killed.</summary>
+    /// <summary>Performs a multipart upload. After a failure or a crash, the parts remain until <see cref="AbortPutsAsync"/>.</summary>
     private async Task<AmazonWebServiceResponse> PutInPartsAsync(
         AmazonS3Client client,
         string key,
@@ -151,7 +151,9 @@ public sealed class S3Store(S3Address location) : IObjectStore
             return listed;
         });
 
-    /// <summary>TLS and the digest protect a part, so a second hash for the signature would only cost time.</summary>
+    /// <summary>
+    /// Whether the endpoint uses TLS. TLS and the MD5 digest then protect the payload, so payload signing is skipped to save time.
+    /// </summary>
     private bool IsEncrypted => location.Endpoint is null or { Scheme: "https" };
 
     private static MemoryStream StreamOf(ReadOnlyMemory<byte> bytes) =>
