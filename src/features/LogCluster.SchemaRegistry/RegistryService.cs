@@ -16,18 +16,18 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry;
 
 /// <summary>
-/// The schema registry of one broker. It decides each call on its own copy, and passes only a change on to the leader of <c>_schemas</c>,
-/// which decides again. Thread-safe.
+/// The schema registry of one broker. It evaluates each request on its local cache, and forwards only changes to the leader of
+/// <c>_schemas</c>, which evaluates them again. Thread-safe.
 /// </summary>
 public sealed class RegistryService
 {
     private const string AuditName = "schema registry";
     private const int LanesMax = 4;
 
-    /// <summary>The most memory that one decision takes for a moment.</summary>
+    /// <summary>The peak memory needed to evaluate one request.</summary>
     private const int LaneBytes = 64 << 20;
 
-    /// <summary>Longer than a fail-over, and shorter than the timeouts of clients.</summary>
+    /// <summary>The request timeout: longer than a failover, and shorter than client timeouts.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(500);
@@ -44,13 +44,13 @@ public sealed class RegistryService
     private readonly ParsedSchemas _parsed;
     private readonly Counter<long>? _calls;
 
-    /// <summary>Each user decides in one of these, which bounds the threads and the memory of costly calls.</summary>
+    /// <summary>The locks that bound the threads and memory used by expensive requests. Each user maps to one lane.</summary>
     private readonly AsyncLock[] _lanes;
 
-    /// <summary>Each user has only one call in the line for its lane.</summary>
+    /// <summary>Per-user locks, so that each user has at most one request queued for its lane.</summary>
     private readonly ConcurrentDictionary<Principal, AsyncLock> _users = new();
 
-    /// <param name="meter">Null on a node that measures nothing.</param>
+    /// <param name="meter">Null if metrics are disabled.</param>
     public RegistryService(RegistryContext node, Meter? meter)
     {
         _node = node;
@@ -84,13 +84,13 @@ public sealed class RegistryService
 
     public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _copy.UseRecent(), _parsed);
 
-    /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
+    /// <summary>Loads all schemas registered before this call. Returns false if the topic is currently unreadable.</summary>
     public async Task<bool> TryRefreshAsync() => await ReadNewestAsync() is not null;
 
     /// <summary>
-    /// Serves a call with the rights of its caller. It waits for a fail-over, and gives every expected failure as a reply.
+    /// Serves a request with the caller's permissions. Retries during a failover, and returns expected failures as error responses.
     /// </summary>
-    /// <param name="isForwarded">Another node takes this one for the leader, and retries by itself.</param>
+    /// <param name="isForwarded">Whether another node forwarded the request here as the leader. That node handles retries.</param>
     public async Task<RegistryReply> ServeAsync(Caller caller, RegistryCall call, bool isForwarded)
     {
         if (call.Body.Length > RegistryCall.BodyBytesMax || call.Target.Length > RegistryCall.TargetLengthMax)
@@ -130,8 +130,9 @@ public sealed class RegistryService
     }
 
     /// <summary>
-    /// The records that this registry lacks, and the offset at which they fit. Throws <see cref="InvalidDataException"/> if an id has
-    /// another meaning here or the memory is too small, and <see cref="IOException"/> while the topic cannot be read.
+    /// Returns the backup's records that this registry lacks, and the offset at which to append them. Throws
+    /// <see cref="InvalidDataException"/> on an id conflict or insufficient memory, and <see cref="IOException"/> while the topic is
+    /// unreadable.
     /// </summary>
     public async Task<(List<StateRecord> Records, long Offset)> FindMissingAsync(SavedSchemas saved)
     {
@@ -147,13 +148,13 @@ public sealed class RegistryService
     /// <summary>Creates <c>_schemas</c> if it is missing. The metadata shows the result.</summary>
     public Task TryCreateTopicAsync() => _writer.TryCreateTopicAsync();
 
-    /// <summary>Commits some of the missing records on the leader, unless the log has grown since. False after a fault.</summary>
+    /// <summary>Commits restored records on the leader, unless the log has grown past the offset. Returns false on failure.</summary>
     public async Task<bool> TryRestoreAsync(List<StateRecord> records, long offset) =>
         await _writer.HasRivalAsync() == false && await _writer.TryCommitAsync(state => state.NextOffset == offset ? records : []);
 
     private static KeyValuePair<string, object?> LabelOf(int status) => new("status", $"{status}");
 
-    /// <summary>A body counts like produced bytes. The wait ends before a client would give up and repeat its call.</summary>
+    /// <summary>Charges the request body to the produce quota. Throttling ends before a client would time out and retry.</summary>
     private ValueTask PayAsync(Caller caller, int bodyBytes)
     {
         var startedAt = _node.Runtime.Time.GetTimestamp();
@@ -179,7 +180,7 @@ public sealed class RegistryService
             ? RegistryApi.Decide(context)
             : await RunInTurnAsync(caller.Principal, () => RegistryApi.Decide(context));
 
-    /// <summary>Null if the node cannot learn the newest state.</summary>
+    /// <summary>Makes one attempt to serve a request. Returns null if the topic cannot be read or created.</summary>
     private async Task<RegistryReply?> TryServeAsync(Caller caller, RegistryCall call)
     {
         // So consumers go on while the topic has no leader.
@@ -209,7 +210,7 @@ public sealed class RegistryService
             );
     }
 
-    /// <param name="decided">Counts if the log has not grown since.</param>
+    /// <param name="decided">An earlier evaluation, which is reused if the log has not grown.</param>
     private async Task<RegistryReply> CommitAsync(Caller caller, RegistryCall call, (CallContext Context, RegistryReply Reply)? decided)
     {
         if (await _writer.HasRivalAsync() is not { } hasRival)

@@ -6,7 +6,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry;
 
-/// <summary>The registry that a backup has, and the records that bring some of its subjects into this one. Not thread-safe.</summary>
+/// <summary>Loads the registry state from a backup, and builds the records that restore selected subjects. Not thread-safe.</summary>
 /// <param name="isWanted">Chooses the subjects by their topics. The targets of their references come with them.</param>
 public sealed class SavedSchemas(Func<string, bool> isWanted)
 {
@@ -24,8 +24,8 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
     }
 
     /// <summary>
-    /// The highest id comes first, so that no registration takes a lower one meanwhile. A subject that has gone its own way gets the
-    /// versions as deleted ones: their ids are found, and its latest version stays.
+    /// Returns the records to restore, highest id first so that no concurrent registration takes a lower id. A diverged subject gets the
+    /// versions as soft-deleted: their ids resolve, and its latest version is unchanged.
     /// </summary>
     internal List<StateRecord> FindMissing(RegistryState present)
     {
@@ -70,7 +70,7 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
         return ([.. wanted.Distinct()], targets);
     }
 
-    /// <param name="isTarget">A reference names its number, so it cannot get another.</param>
+    /// <param name="isTarget">Whether the version is referenced, and so cannot be renumbered.</param>
     private static bool IsMissing(SubjectVersion version, RegistryState present, bool isTarget)
     {
         var (schema, taken) = (version.Schema, present.Find(version.Subject, version.Version));

@@ -9,12 +9,12 @@ using LogCluster.SchemaRegistry.State;
 namespace LogCluster.SchemaRegistry;
 
 /// <summary>
-/// Checks a batch for a topic that demands schemas. Records mostly have the id of the one before, which costs one comparison.
+/// Validates a batch for a topic that requires schemas. Most records repeat the previous schema id, which costs one comparison.
 /// </summary>
 /// <param name="state">Null while the node has read no schemas.</param>
 internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistryState? state, ParsedSchemas parsed) : ISchemaCheck
 {
-    /// <summary>A large batch may take up to twice the work of a small one.</summary>
+    /// <summary>The extra work budget per batch byte. A large batch gets at most twice the budget of a small one.</summary>
     private const long StepsPerByte = 50;
 
     private static readonly byte[] KeyHeader = Encoding.UTF8.GetBytes(SchemaTag.KeyHeader);

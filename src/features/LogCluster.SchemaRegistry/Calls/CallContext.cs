@@ -15,7 +15,7 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry.Calls;
 
 /// <summary>
-/// One attempt at a call, on one state: its parameters, the rights of its caller, and the records that it decides. Used once.
+/// The context of one attempt to evaluate a request on one state: parameters, caller permissions and records to write. Single use.
 /// </summary>
 internal sealed class CallContext
 {
@@ -47,7 +47,7 @@ internal sealed class CallContext
 
     public List<StateRecord> Records { get; } = [];
 
-    /// <summary>Describes those records for the audit log.</summary>
+    /// <summary>A description of the change for the audit log.</summary>
     public string Change { get; private set; } = "";
 
     public bool WithDeleted => Flag("deleted") || Flag("deletedOnly");
@@ -59,7 +59,7 @@ internal sealed class CallContext
 
     public static RefusedCallException NoSubject(string subject) => new(RegistryError.SubjectNotFound, $"Subject '{subject}' not found.");
 
-    /// <summary>Removes the name of the default context, and refuses any other.</summary>
+    /// <summary>Strips the default context prefix from a subject. Rejects any other context.</summary>
     public static string Unqualified(string subject) =>
         (subject is [':', '.' or '*', ':', .. var rest] ? rest : subject) is not [':', '.' or '*', ..] and var plain
             ? plain
@@ -71,7 +71,7 @@ internal sealed class CallContext
 
     public bool Flag(string name) => bool.TryParse(Query(name), out var isOn) && isOn;
 
-    /// <summary>A list, within <c>offset</c> and <c>limit</c>.</summary>
+    /// <summary>Returns the page of items selected by the <c>offset</c> and <c>limit</c> query parameters.</summary>
     public JsonArray Page<T>(IEnumerable<T> items, Func<T, JsonNode> show)
     {
         return new([.. items.Skip(Number("offset") ?? 0).Take(Number("limit") ?? int.MaxValue).Select(show)]);
@@ -82,7 +82,7 @@ internal sealed class CallContext
 
     public bool Sees(string subject) => May(AclOperation.Describe, subject);
 
-    /// <summary>Returns the name of a subject, if the caller has this right on its topic.</summary>
+    /// <summary>Validates and returns a subject name. Throws unless the caller has this permission on the subject's topic.</summary>
     public string Subject(string given, AclOperation operation)
     {
         var subject = Unqualified(given);
@@ -92,7 +92,9 @@ internal sealed class CallContext
         return subject;
     }
 
-    /// <summary>The same, but an alias gives way to its target, which needs the right too.</summary>
+    /// <summary>
+    /// Validates and authorizes a subject, and resolves an alias. The caller also needs the permission on the alias target.
+    /// </summary>
     public string Target(string given, AclOperation operation = AclOperation.Describe) =>
         Subject(given, operation) is var subject && State.SettingOf(RegistryRecords.Config, subject, "alias") is { } target
             ? Subject(target, operation)
@@ -131,7 +133,7 @@ internal sealed class CallContext
 
     public Schema Parse(StoredSchema stored) => Parsed.Of(stored, State, WorkBudget);
 
-    /// <summary>Decides a record that needs more memory.</summary>
+    /// <summary>Adds a record that grows the state. Throws if the registry's memory or the caller's share is exhausted.</summary>
     public void Add(string change, StateRecord record)
     {
         if (State.SizeBytes + StateBuilder.MemoryOf(record.Value!.Value.Length) > Parsed.StateBytesMax)
@@ -153,7 +155,10 @@ internal sealed class CallContext
         Records.AddRange(records);
     }
 
-    /// <summary>So a tenant can take half of the memory, the next one half of the rest, and only an administrator all.</summary>
+    /// <summary>
+    /// Returns whether the caller has exhausted its memory share. One tenant may use half of the memory, the next half of the rest, and
+    /// only an administrator all of it.
+    /// </summary>
     private bool HasUsedItsShare()
     {
         var freeBytes = Parsed.StateBytesMax - State.SizeBytes;
@@ -193,7 +198,7 @@ internal sealed class CallContext
     }
 }
 
-/// <summary>Ends a call with an error of the API. Nothing is written.</summary>
+/// <summary>Rejects a request with an API error. Nothing is written.</summary>
 internal sealed class RefusedCallException(RegistryError error, string message) : Exception(message)
 {
     public RegistryReply Reply => RegistryReply.Failure(error, Message);

@@ -7,7 +7,9 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
-/// <summary>Deletes in two steps. After a soft delete a schema is still found by its id. A permanent one retires the id.</summary>
+/// <summary>
+/// Deletes subjects and versions in two steps. A soft-deleted schema can still be found by id. A permanent delete retires the id.
+/// </summary>
 internal sealed class Deletion(CallContext call, string given)
 {
     private readonly string _subject = call.Subject(given, AclOperation.Delete);

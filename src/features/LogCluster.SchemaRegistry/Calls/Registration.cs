@@ -8,10 +8,12 @@ using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
-/// <summary>The calls that bring a schema for a subject: to find it, to test it, and to register it.</summary>
+/// <summary>Handles the requests that submit a schema for a subject: lookup, compatibility check and registration.</summary>
 internal sealed class Registration
 {
-    /// <summary>Other registries must be able to read the record, and to write it again within the default of max.message.bytes.</summary>
+    /// <summary>
+    /// The maximum record size. Other registries must be able to read and rewrite the record with the default max.message.bytes.
+    /// </summary>
     private const int RecordBytesMax = 1_000_000;
 
     private readonly CallContext _call;
@@ -29,14 +31,16 @@ internal sealed class Registration
 
     private RegistryState State => _call.State;
 
-    /// <summary>Only a new version must be flawless: a client must still find one that another registry has accepted.</summary>
+    /// <summary>
+    /// The submitted schema, parsed leniently so that lookups find schemas accepted by another registry. Only new versions are strict.
+    /// </summary>
     private Schema Lenient => field ??= Parse(isNew: false);
 
     public SubjectVersion LookUp() =>
         Find(_call.VersionsOf(_subject, _call.WithDeleted))
         ?? throw new RefusedCallException(RegistryError.SchemaNotFound, "Schema not found");
 
-    /// <param name="version">Null for those that a registration would be checked against.</param>
+    /// <param name="version">The version to check against; null for the versions that a registration would check.</param>
     public JsonObject Test(string? version)
     {
         var live = State.VersionsOf(_subject);
@@ -143,7 +147,8 @@ internal sealed class Registration
     }
 
     /// <summary>
-    /// Keeps the text as it is, also one that our parsers refuse. Ids belong to the whole cluster, so a tenant may not choose one.
+    /// Imports a schema verbatim under a given id, even if our parsers reject it. Ids are cluster-wide, so this requires cluster
+    /// permission.
     /// </summary>
     private StoredSchema Import(int id, int number)
     {
@@ -165,7 +170,7 @@ internal sealed class Registration
 
     private IEnumerable<StoredSchema> WithGuid(Guid guid) => State.Guids.GetValueOrDefault(guid, []).Select(id => State.Ids[id].Schema);
 
-    /// <summary>A GUID never means two schemas either, even if two formats have one text.</summary>
+    /// <summary>Creates a stored schema with a GUID that no different schema has, even one with the same text in another format.</summary>
     private StoredSchema Create(int id, SchemaSource source, Guid guid)
     {
         while (WithGuid(guid).Any(other => other.Source != source))
@@ -173,7 +178,7 @@ internal sealed class Registration
         return new(id, source, guid);
     }
 
-    /// <summary>The conflicts with the newest version that has any.</summary>
+    /// <summary>Checks compatibility at the subject's level, and returns the conflicts with the newest incompatible version.</summary>
     private List<string> ConflictsWith(List<SubjectVersion> versions, Schema schema)
     {
         var level = State.LevelOf(_subject).Split('_');

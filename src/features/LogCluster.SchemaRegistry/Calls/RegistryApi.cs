@@ -8,13 +8,15 @@ using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
-/// <summary>The routes of Confluent's REST API. A call only decides: its reply counts once its records are committed.</summary>
+/// <summary>
+/// Routes and evaluates requests of Confluent's REST API. It writes nothing: a response is valid once its records are committed.
+/// </summary>
 internal static class RegistryApi
 {
-    /// <summary>Whether a success stays true, so that an older state may give it.</summary>
+    /// <summary>Returns whether a successful response stays valid, so that a stale cache may serve the request.</summary>
     public static bool IsLasting(CallContext call) => call is { Method: "GET", Path: ["schemas", "ids" or "guids", _] };
 
-    /// <summary>It reads one stored schema, and parses none.</summary>
+    /// <summary>Returns whether the request reads a single stored schema without parsing it.</summary>
     public static bool IsCheap(CallContext call) =>
         (IsLasting(call) || call is { Method: "GET", Path: ["subjects", _, "versions", _] }) && call.Query("format") is null;
 

@@ -10,10 +10,12 @@ using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
-/// <summary>The calls that read schemas. A subject that the caller may not see is in no list, and its ids look unused.</summary>
+/// <summary>
+/// Handles schema read requests. Subjects that the caller may not describe are omitted from lists, and their ids appear unused.
+/// </summary>
 internal sealed class SchemaReads(CallContext call)
 {
-    /// <summary>The characters of all schemas in one list, which bounds the memory of a response.</summary>
+    /// <summary>The maximum total size in bytes of the schema records in one list, which bounds response memory.</summary>
     private const int ListedLengthMax = 8 << 20;
 
     private IEnumerable<string> VisibleSubjects

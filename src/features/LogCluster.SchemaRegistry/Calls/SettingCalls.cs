@@ -9,7 +9,7 @@ using LogCluster.SchemaRegistry.State;
 
 namespace LogCluster.SchemaRegistry.Calls;
 
-/// <summary>The calls <c>/config</c> and <c>/mode</c>, for a subject or for the whole registry.</summary>
+/// <summary>Handles <c>/config</c> and <c>/mode</c> requests, for one subject or the whole registry.</summary>
 internal sealed class SettingCalls(CallContext call, string type, string? given)
 {
     private static readonly string[] Levels =

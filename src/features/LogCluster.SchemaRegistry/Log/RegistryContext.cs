@@ -13,8 +13,8 @@ using LogCluster.Rules;
 
 namespace LogCluster.SchemaRegistry.Log;
 
-/// <summary>The parts of a node that its registry uses.</summary>
-/// <param name="Reads">For the fetches of the copy, which must not wait behind forwarded calls.</param>
+/// <summary>The node services that the schema registry depends on.</summary>
+/// <param name="Reads">The router for cache fetches, which must not wait behind forwarded calls.</param>
 /// <param name="IsOnlyNode">No other node is configured, so the topic gets no more replicas than there are brokers.</param>
 public sealed record RegistryContext(
     NodeConfig Config,

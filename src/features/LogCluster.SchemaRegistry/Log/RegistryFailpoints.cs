@@ -1,6 +1,9 @@
 namespace LogCluster.SchemaRegistry.Log;
 
-/// <summary>Switches that let the simulator inject bugs into the schema registry. Production uses <see cref="Right"/>.</summary>
+/// <summary>
+/// Failpoints that inject bugs into the schema registry. The defaults are the production behavior; only tests and the simulator override
+/// them, to prove that their checks detect each bug.
+/// </summary>
 public sealed record RegistryFailpoints
 {
     public static readonly RegistryFailpoints Right = new();

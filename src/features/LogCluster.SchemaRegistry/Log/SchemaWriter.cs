@@ -11,12 +11,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry.Log;
 
 /// <summary>
-/// Creates <c>_schemas</c>, and appends to it where this node leads. A change is decided on the whole log, and appended in the same leader
-/// epoch, so two changes never get one id. Thread-safe.
+/// Creates <c>_schemas</c> and appends to it when this node is its leader. A change is evaluated against the whole log and appended in the
+/// same leader epoch, so two changes never get the same id. Thread-safe.
 /// </summary>
 internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
 {
-    /// <summary>The last version in which a missing group is no error.</summary>
+    /// <summary>The last DescribeGroups version in which a missing group is not an error.</summary>
     private const short DescribeVersion = 5;
 
     private static readonly TimeSpan CommitMax = TimeSpan.FromSeconds(4);
@@ -25,13 +25,16 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
     private readonly Lock _lock = new();
     private Task _creation = Task.CompletedTask;
 
-    /// <summary>Says why the topic is not fit for schemas; null if it is, or does not exist.</summary>
+    /// <summary>The reason why the topic's configuration is unsafe for schemas; null if it is valid or the topic does not exist.</summary>
     public string? TopicFault =>
         node.Topic is { } topic && (topic.Partitions.Count != 1 || node.TopicSettings.HasPolicy("delete"))
             ? $"The topic {topic.Name} must have one partition and cleanup.policy=compact, or it loses schemas."
             : null;
 
-    /// <summary>True only if the controller says so: another node may just have created the topic, and confirmed a schema.</summary>
+    /// <summary>
+    /// Returns whether the controller confirms that the topic does not exist. Another node may just have created it and registered a
+    /// schema.
+    /// </summary>
     public async Task<bool> IsTopicAbsentAsync()
     {
         try
@@ -46,7 +49,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
         }
     }
 
-    /// <summary>The metadata shows the result. Callers share one request.</summary>
+    /// <summary>Tries to create the topic; check the metadata for the result. Concurrent callers share one request.</summary>
     public Task TryCreateTopicAsync()
     {
         lock (_lock)
@@ -54,7 +57,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
                 _creation.IsCompleted && node.Topic is null ? node.Topics.TryCreateAsync(PlanTopic(), owner: null) : _creation;
     }
 
-    /// <summary>Whether another registry runs on the topic; null if the coordinator of its group does not say.</summary>
+    /// <summary>Returns whether another registry is using the topic, or null if its group coordinator cannot be queried.</summary>
     public async Task<bool?> HasRivalAsync()
     {
         var request = new DescribeGroupsRequest { Groups = [node.Config.SchemaRegistryGroupId ?? ""] };
@@ -75,7 +78,9 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
             response.Groups is [{ ErrorCode: ErrorCode.None } group] ? group.Members.Count > 0 : null;
     }
 
-    /// <summary>True once the decided records are committed. After false they may still be.</summary>
+    /// <summary>
+    /// Evaluates a change on the latest state and appends its records. Returns true once committed. After false, they may still commit.
+    /// </summary>
     public async Task<bool> TryCommitAsync(Func<RegistryState, IReadOnlyList<StateRecord>> decide)
     {
         var askedAt = node.Runtime.Time.GetTimestamp();
@@ -115,7 +120,9 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
             ) == ErrorCode.None;
     }
 
-    /// <summary>The controller refuses it until enough brokers are registered, so it never gets too few replicas.</summary>
+    /// <summary>
+    /// Builds the topic creation request. The controller rejects it until there are enough brokers for the replication factor.
+    /// </summary>
     private CreateTopicsRequest.CreatableTopic PlanTopic()
     {
         var topic = TopicCreator.WithDefaults(RegistryCall.Topic);

@@ -6,18 +6,20 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaRegistry.State;
 
-/// <summary>Parses stored schemas when they are needed, and keeps the recent ones in a quarter of the budget. Thread-safe.</summary>
+/// <summary>Parses stored schemas on demand, and caches recent results in a quarter of the memory budget. Thread-safe.</summary>
 internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
 {
-    /// <summary>A call pays only a part for stored schemas, so that it can search or check hundreds of large versions.</summary>
+    /// <summary>
+    /// The divisor of the parsing cost charged for stored schemas, so that a request can search or check hundreds of large versions.
+    /// </summary>
     private const int Discount = 8;
 
     private readonly BudgetedCache<StoredSchema, Schema> _cache = new(budget, budget.LimitBytes / 4, time);
 
-    /// <summary>The rest of the budget, for the state.</summary>
+    /// <summary>The memory limit of the registry state: the budget minus this cache.</summary>
     public long StateBytesMax => budget.LimitBytes - _cache.LimitBytes;
 
-    /// <summary>Throws <see cref="SchemaException"/>.</summary>
+    /// <summary>Returns the parsed schema, from the cache if possible. Throws <see cref="SchemaException"/>.</summary>
     public Schema Of(StoredSchema stored, RegistryState state, WorkBudget effort)
     {
         if (_cache.Find(stored) is { } known)
@@ -41,7 +43,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
         }
     }
 
-    /// <summary>The last of these versions that means the same as a schema; null if there is none.</summary>
+    /// <summary>Returns the last version that is semantically equal to a schema, or null.</summary>
     public SubjectVersion? FindByMeaning(
         List<SubjectVersion> versions,
         SchemaSource source,

@@ -7,14 +7,16 @@ using LogCluster.StateMachines;
 namespace LogCluster.SchemaRegistry.State;
 
 /// <summary>
-/// Writes the records of Confluent's <c>_schemas</c>. The fields of a key have Confluent's order, because compaction compares bytes.
+/// Encodes <c>_schemas</c> records in Confluent's format. Key fields keep Confluent's order, because compaction compares bytes.
 /// </summary>
 internal static class RegistryRecords
 {
     public const string Config = "CONFIG";
     public const string Mode = "MODE";
 
-    /// <summary>Begins the subject of a NOOP, which other registries skip. Its value has an id that must get no other meaning.</summary>
+    /// <summary>
+    /// The subject prefix of a NOOP record that retires an id, so that no other schema reuses it. Other registries skip NOOP records.
+    /// </summary>
     public const string RetiredPrefix = "logcluster.retired.";
 
     public static StateRecord Register(string subject, int version, StoredSchema schema)

@@ -8,7 +8,7 @@ using Org.BouncyCastle.Crypto.Digests;
 
 namespace LogCluster.SchemaRegistry.State;
 
-/// <summary>The content of <c>_schemas</c> below an offset. Immutable, so a call decides on it without a lock.</summary>
+/// <summary>A snapshot of <c>_schemas</c> below an offset. Immutable, so requests read it without a lock.</summary>
 /// <param name="Guids">The ids by their GUIDs, and by the digests of their content.</param>
 /// <param name="Settings">The records CONFIG and MODE, by that type and their subject, which is empty for the whole registry.</param>
 /// <param name="Retired">The digests of the ids that were deleted permanently.</param>
@@ -27,13 +27,13 @@ internal sealed record RegistryState(
 {
     public IEnumerable<SubjectVersion> AllVersions => Subjects.Values.SelectMany(versions => versions.Values);
 
-    /// <summary>The oldest comes first.</summary>
+    /// <summary>Returns the versions of a subject, oldest first.</summary>
     public List<SubjectVersion> VersionsOf(string subject, bool withDeleted = false) =>
         [.. Subjects.GetValueOrDefault(subject)?.Values.Where(version => withDeleted || !version.IsDeleted) ?? []];
 
     public SubjectVersion? Find(string subject, int version) => Subjects.GetValueOrDefault(subject)?.GetValueOrDefault(version);
 
-    /// <summary>The versions that have this schema, also deleted ones.</summary>
+    /// <summary>Returns the versions that use this schema, including soft-deleted versions.</summary>
     public IEnumerable<SubjectVersion> UsersOf(SchemaTag tag) =>
         (tag.Guid is { } guid ? Guids.GetValueOrDefault(guid, []).Where(id => Ids[id].Schema.Guid == guid) : [tag.Id])
             .SelectMany(id => Ids.GetValueOrDefault(id)?.Users ?? [])
@@ -44,7 +44,7 @@ internal sealed record RegistryState(
             other.Schema.Source.References.Any(one => one.Subject == subject && (version ?? one.Version) == one.Version)
         );
 
-    /// <summary>A field of a subject's own CONFIG or MODE, as text.</summary>
+    /// <summary>Returns a field of a subject's own CONFIG or MODE record as text, or null if it is unset.</summary>
     public string? SettingOf(string type, string subject, string name) =>
         Settings.GetValueOrDefault((type, subject))?.Value.Find(name)?.ToString() is { Length: > 0 } text ? text : null;
 
@@ -73,10 +73,10 @@ internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid
 
     public Guid Guid => storedGuid ?? Digest;
 
-    /// <summary>A hash of its meaning, once a search has needed it. So the next search parses only the version that it finds.</summary>
+    /// <summary>A lazily computed hash of the canonical form, so that later lookups parse only the matching version.</summary>
     public string? MeaningHash { get; set; }
 
-    /// <summary>MD5, which has the size of a GUID. It only finds candidates, so a collision does no harm.</summary>
+    /// <summary>Returns the MD5 digest of a schema as a GUID. It only selects candidates, so collisions are harmless.</summary>
     public static Guid DigestOf(SchemaSource source)
     {
         var md5 = new MD5Digest();

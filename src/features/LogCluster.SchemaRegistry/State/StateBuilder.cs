@@ -7,12 +7,12 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaRegistry.State;
 
 /// <summary>
-/// Applies the records of <c>_schemas</c>, also those of other registries and in any order that compaction leaves. It parses no schema. Not
-/// thread-safe.
+/// Builds the registry state from <c>_schemas</c> records, including those of other registries, in any order that compaction leaves. It
+/// parses no schema. Not thread-safe.
 /// </summary>
 internal sealed class StateBuilder
 {
-    /// <summary>The objects and index entries of one version or setting.</summary>
+    /// <summary>The estimated object and index overhead of one version or setting.</summary>
     private const int EntryBytes = 700;
 
     private const int RetiredBytes = 100;
@@ -30,7 +30,7 @@ internal sealed class StateBuilder
     private int _foreignCount;
     private long _sizeBytes;
 
-    /// <summary>The memory for a record, whose text is kept in UTF-16.</summary>
+    /// <summary>Estimates the memory in bytes for a record, whose text is stored as UTF-16.</summary>
     public static long MemoryOf(int valueBytes) => EntryBytes + (2L * valueBytes);
 
     public static bool HasRules(JsonElement value) =>
@@ -51,7 +51,7 @@ internal sealed class StateBuilder
             nextOffset
         );
 
-    /// <summary>False for a record that cannot be read, or that gives an id a second meaning.</summary>
+    /// <summary>Applies a record. Returns false if it is malformed or assigns a different schema to an existing id.</summary>
     public bool TryApply(byte[] keyBytes, byte[]? valueBytes)
     {
         try
