@@ -16,15 +16,15 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
     public const string ProtobufFormat = "PROTOBUF";
     public const string JsonFormat = "JSON";
 
-    /// <summary>The most characters of a schema, together with all that it refers to.</summary>
+    /// <summary>The maximum length of a schema in characters, including its references.</summary>
     public const int LengthMax = 1 << 20;
 
-    /// <summary>The most schemas that one refers to, also through others.</summary>
+    /// <summary>The maximum number of direct and transitive references.</summary>
     public const int ImportsMax = 200;
 
     private const int StepsPerCharacter = 16;
 
-    /// <summary>The tags and properties that its owner gave it, as JSON; null without any.</summary>
+    /// <summary>The user-defined tags and properties as JSON; null if there are none.</summary>
     public string? Metadata { get; init; }
 
     /// <summary>Reads the fields that requests, responses and records share. Throws <see cref="SchemaException"/>.</summary>
@@ -46,9 +46,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
             }
         );
 
-    /// <summary>
-    /// False for null, and for objects and arrays with nothing else inside. Clients send those for fields that they do not use.
-    /// </summary>
+    /// <summary>Returns whether a value is non-empty. Clients send null, empty objects and empty arrays for unused fields.</summary>
     public static bool HasContent(JsonElement json) =>
         json.ValueKind switch
         {
@@ -57,7 +55,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
             var kind => kind is not (JsonValueKind.Null or JsonValueKind.Undefined),
         };
 
-    /// <summary>Adds those fields to an object, and returns it.</summary>
+    /// <summary>Adds the schema's fields to a JSON object, and returns the object.</summary>
     public JsonObject AddTo(JsonObject json)
     {
         if (Format != AvroFormat)
@@ -77,9 +75,9 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
         return json;
     }
 
-    /// <summary>Parses the schema with all that it refers to. Nothing is fetched. Throws <see cref="SchemaException"/>.</summary>
+    /// <summary>Parses the schema and its references. Nothing is fetched. Throws <see cref="SchemaException"/>.</summary>
     /// <param name="find">Returns the target of a reference, or null.</param>
-    /// <param name="isNew">A schema that a registry has accepted before may have faults that do not hinder reading.</param>
+    /// <param name="isNew">Whether to parse strictly. A previously accepted schema may have errors that do not affect reading.</param>
     public Schema Parse(Func<SchemaReference, SchemaSource?> find, WorkBudget effort, bool isNew)
     {
         List<(string Name, string Text)> imports = [];
@@ -106,7 +104,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
 
     public override int GetHashCode() => HashCode.Combine(Format, Text);
 
-    /// <summary>Each import comes after those that it needs.</summary>
+    /// <summary>Collects the transitive imports, dependencies first.</summary>
     private void AddImports(List<(string, string)> imports, HashSet<SchemaReference> seen, Func<SchemaReference, SchemaSource?> find)
     {
         foreach (var reference in References)
@@ -123,7 +121,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
         }
     }
 
-    /// <summary>Clients add empty members to the metadata that they have read.</summary>
+    /// <summary>Returns the canonical form of metadata, without the empty members that clients add.</summary>
     private static string IdentityOf(JsonElement metadata) =>
         metadata.ValueKind == JsonValueKind.Object
             ? JsonForms

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.SchemaFormats;
 
 /// <summary>
-/// How a key or a value names its schema, in Confluent's wire format: a zero and an id of four bytes, or a one and a GUID. The tag stands
-/// before the payload, or in a header.
+/// The schema identifier of a key or value in Confluent's wire format: magic byte 0 and a four-byte id, or magic byte 1 and a GUID. The tag
+/// precedes the payload, or is in a header.
 /// </summary>
 public readonly record struct SchemaTag(int Id, Guid? Guid = null)
 {
@@ -13,8 +13,8 @@ public readonly record struct SchemaTag(int Id, Guid? Guid = null)
 
     public int SizeBytes => Guid is null ? 5 : 17;
 
-    /// <summary>Null if the bytes name no schema.</summary>
-    /// <param name="header">Empty without the header, which wins over the bytes.</param>
+    /// <summary>Reads the tag of a key or value. Returns null if there is none.</summary>
+    /// <param name="header">The schema id header, which takes precedence; empty if absent.</param>
     public static SchemaTag? Find(ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> header) =>
         (header.IsEmpty ? bytes : header) switch
         {
@@ -23,7 +23,7 @@ public readonly record struct SchemaTag(int Id, Guid? Guid = null)
             _ => null,
         };
 
-    /// <summary>The bytes for the schema to decode. The indexes of a message of Protobuf follow the tag, also in a header.</summary>
+    /// <summary>Returns the payload to decode. Protobuf message indexes follow the tag, even in a header.</summary>
     public byte[] PayloadOf(ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> header) =>
         header.IsEmpty ? [.. bytes[SizeBytes..]] : [.. header[SizeBytes..], .. bytes];
 

@@ -7,14 +7,16 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>
-/// Turns Avro's binary encoding into JSON for people: most unions are their value alone, a decimal a number, and a time ISO 8601.
+/// Decodes Avro binary data to readable JSON: most unions become their bare value, decimals become numbers, and times use ISO 8601.
 /// </summary>
 internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBudget effort)
 {
-    /// <summary>A longer decimal is shown as bytes, because its digits take quadratic time.</summary>
+    /// <summary>
+    /// The maximum size of a decimal shown as a number. Longer decimals are shown as bytes, because formatting takes quadratic time.
+    /// </summary>
     public const int DecimalBytesMax = 128;
 
-    /// <summary>The caller discards the JSON, so it gets no text of the schema, and is not kept.</summary>
+    /// <summary>Whether to validate only. The JSON output then omits schema text and is not buffered.</summary>
     public bool OnlyChecks { get; init; }
 
     public void Read(AvroType type)
@@ -76,7 +78,9 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
         }
     }
 
-    /// <summary>Text from the schema makes the output larger than the input.</summary>
+    /// <summary>
+    /// Charges schema text to the work budget, because it makes the output larger than the input, and returns the text to write.
+    /// </summary>
     private string Paid(string text)
     {
         if (OnlyChecks)

@@ -9,13 +9,13 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>
-/// Turns JSON into Avro's binary encoding. It takes the JSON of <see cref="AvroDecoder"/>, and also Avro's own, in which a union names its
+/// Encodes JSON as Avro binary data. Accepts the output of <see cref="AvroDecoder"/>, and Avro's JSON encoding, in which a union names its
 /// branch.
 /// </summary>
 /// <param name="isDefault">The value is the default of a field, for which the specification allows only one form.</param>
 internal sealed class AvroEncoder(WorkBudget effort, bool isDefault)
 {
-    /// <summary>Null after success. Otherwise the path and the fault, and the output is of no use.</summary>
+    /// <summary>Encodes a value. Returns null on success, or else the path and the error, in which case the output is invalid.</summary>
     public string? TryWrite(AvroType type, JsonElement value, ArrayBufferWriter<byte> output)
     {
         using var level = effort.Descend();

@@ -4,7 +4,7 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Avro;
 
-/// <summary>Reads the declarations of Avro. A schema may use the named types of those that the same parser has read before.</summary>
+/// <summary>Parses Avro schemas. A schema may use named types from schemas that the same parser has read before.</summary>
 internal sealed class AvroParser(WorkBudget effort)
 {
     private const int NameLengthMax = 500;
@@ -20,10 +20,10 @@ internal sealed class AvroParser(WorkBudget effort)
     /// <summary>The named types that the last schema has declared itself.</summary>
     public HashSet<AvroType> Declared { get; } = [];
 
-    /// <summary>Also those of the schemas before it.</summary>
+    /// <summary>All named types, including those of previously parsed schemas.</summary>
     public IEnumerable<AvroType> Named => _named.Values;
 
-    /// <param name="isStrict">Also checks defaults, and the letters of names.</param>
+    /// <param name="isStrict">Whether to also validate defaults and the characters in names.</param>
     public AvroType Parse(JsonElement json, bool isStrict)
     {
         _isStrict = isStrict;
@@ -83,7 +83,7 @@ internal sealed class AvroParser(WorkBudget effort)
         return type;
     }
 
-    /// <summary>The specification says to ignore one that is unknown or invalid.</summary>
+    /// <summary>Applies a logical type. Ignores an unknown or invalid one, as the specification requires.</summary>
     private static void AddLogicalType(AvroType type)
     {
         var logical = (type.Declaration.Find("logicalType")?.AsText(), type.Kind);

@@ -2,7 +2,7 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Avro;
 
-/// <summary>Finds where "Schema Resolution" in Avro's specification would signal an error. Used once.</summary>
+/// <summary>Checks Avro compatibility by the "Schema Resolution" rules of the specification. Single use.</summary>
 internal sealed class AvroResolution(WorkBudget effort)
 {
     private readonly HashSet<(AvroType, AvroType)> _compared = [];

@@ -4,7 +4,7 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Avro;
 
-/// <summary>A schema of Apache Avro.</summary>
+/// <summary>A parsed Apache Avro schema.</summary>
 internal sealed class AvroSchema : Schema
 {
     private readonly AvroType _root;
@@ -30,7 +30,7 @@ internal sealed class AvroSchema : Schema
 
     public override string Meaning { get; }
 
-    /// <summary>Confluent's serializers write the schema "bytes" without a length.</summary>
+    /// <summary>Whether the schema is plain "bytes", which Confluent's serializers write without a length prefix.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
 
     private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>

@@ -2,21 +2,21 @@ using System.Text.Json;
 
 namespace LogCluster.SchemaFormats.Avro;
 
-/// <summary>A type of Avro 1.12. Named types may form circles. Only the parser changes it.</summary>
+/// <summary>An Avro 1.12 type. Named types may form cycles. Only the parser mutates it.</summary>
 internal sealed class AvroType(AvroKind kind, JsonElement declaration)
 {
     public AvroKind Kind => kind;
 
     public JsonElement Declaration => declaration;
 
-    /// <summary>Null unless it is a record, an enum or a fixed.</summary>
+    /// <summary>The qualified name of a record, enum or fixed type; null for other types.</summary>
     public string? FullName { get; set; }
 
     public string? ShortName => FullName?[(FullName.LastIndexOf('.') + 1)..];
 
     public string Namespace => FullName?[..Math.Max(0, FullName.LastIndexOf('.'))] ?? "";
 
-    /// <summary>Tells the branches of a union apart.</summary>
+    /// <summary>The name that identifies this type as a union branch.</summary>
     public string Label => FullName ?? WordOf(kind);
 
     public string[] Aliases { get; set; } = [];
@@ -29,17 +29,17 @@ internal sealed class AvroType(AvroKind kind, JsonElement declaration)
 
     public AvroType[] Branches { get; set; } = [];
 
-    /// <summary>Several of its branches are objects in JSON, so a value must name its own.</summary>
+    /// <summary>Whether several union branches are JSON objects, so that a value must name its branch.</summary>
     public bool HasRivalObjects { get; set; }
 
     public bool IsObject => kind is AvroKind.Record or AvroKind.Map;
 
-    /// <summary>The items of an array, or the values of a map.</summary>
+    /// <summary>The item type of an array, or the value type of a map.</summary>
     public AvroType? Element { get; set; }
 
     public int SizeBytes { get; set; }
 
-    /// <summary>The digits after the point; null unless it is a decimal.</summary>
+    /// <summary>The number of fractional digits of a decimal; null for other types.</summary>
     public int? Scale { get; set; }
 
     /// <summary>The ticks in the unit of a date or a timestamp; 0 for other types.</summary>
@@ -53,7 +53,7 @@ internal sealed class AvroType(AvroKind kind, JsonElement declaration)
 
 internal sealed record AvroField(string Name, AvroType Type, JsonElement? Default, string[] Aliases, JsonElement Declaration);
 
-/// <summary>The primitives come first, and the numbers in the order of their promotion.</summary>
+/// <summary>The Avro type kinds. Primitives come first, with the numeric types in promotion order.</summary>
 internal enum AvroKind
 {
     Null,

@@ -44,7 +44,7 @@ internal sealed class ByteCursor(ReadOnlyMemory<byte> bytes)
     public ulong ReadFixed64() => BinaryPrimitives.ReadUInt64LittleEndian(Read(8).Span);
 }
 
-/// <summary>Writes those primitives.</summary>
+/// <summary>Writes the primitives that Avro and Protobuf share.</summary>
 internal static class ByteOutput
 {
     public static void WriteVarint(this ArrayBufferWriter<byte> output, ulong value)

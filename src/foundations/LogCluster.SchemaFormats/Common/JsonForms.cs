@@ -14,7 +14,7 @@ public static class JsonForms
 
     public static JsonElement Parse(ReadOnlySpan<byte> json) => JsonElement.Parse(json, new() { MaxDepth = DepthMax });
 
-    /// <summary>Java's parser for Avro allows comments, so files have them.</summary>
+    /// <summary>Parses schema text as JSON. Allows comments, as Avro's Java parser does.</summary>
     public static JsonElement ParseSchema(string text) =>
         JsonElement.Parse(text, new() { MaxDepth = DepthMax, CommentHandling = JsonCommentHandling.Skip });
 
@@ -40,7 +40,7 @@ public static class JsonForms
 
     public static string Shown(this JsonElement value) => Excerpt.Of(value.GetRawText());
 
-    /// <summary>The members of an object. Of two with one name, the last counts.</summary>
+    /// <summary>Returns the members of an object. For duplicate names, the last wins.</summary>
     public static Dictionary<string, JsonElement> Members(this JsonElement value)
     {
         var members = new Dictionary<string, JsonElement>(StringComparer.Ordinal);
@@ -49,7 +49,7 @@ public static class JsonForms
         return members;
     }
 
-    /// <summary>A text that is the same for equal values, such as 1 and 1.0.</summary>
+    /// <summary>Returns a canonical string that is identical for equal values, such as 1 and 1.0.</summary>
     public static string Identity(this JsonElement value) => TextOf(json => WriteSorted(json, value, unifiesNumbers: true));
 
     public static void WriteSorted(Utf8JsonWriter json, JsonElement value, bool unifiesNumbers = false)
@@ -81,7 +81,7 @@ public static class JsonForms
         }
     }
 
-    /// <summary>JSON has no numbers for NaN and the infinities, so they become strings.</summary>
+    /// <summary>Writes a floating-point number. NaN and the infinities become strings, because JSON cannot represent them.</summary>
     public static void WriteReal(this Utf8JsonWriter json, double value, bool isSingle)
     {
         if (!double.IsFinite(value))
@@ -97,11 +97,11 @@ public static class JsonForms
             ? double.Parse(value.ToString(), CultureInfo.InvariantCulture)
             : null;
 
-    /// <summary>The time so many ticks after 1970; null outside of the years 1 to 9999.</summary>
+    /// <summary>Converts ticks since the Unix epoch to a UTC time. Returns null outside the years 1 to 9999.</summary>
     public static DateTime? TimeOf(Int128 ticks) =>
         ticks + DateTime.UnixEpoch.Ticks is var all && all >= 0 && all <= DateTime.MaxValue.Ticks ? new((long)all, DateTimeKind.Utc) : null;
 
-    /// <summary>Reads a time of ISO 8601 as ticks after 1970. One without a zone is in UTC.</summary>
+    /// <summary>Parses an ISO 8601 time as ticks since the Unix epoch, or returns null. The default time zone is UTC.</summary>
     public static long? AsTicks(this JsonElement value) =>
         value.AsText() is [_, _, _, _, '-', ..] text
         && DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)

@@ -4,33 +4,33 @@ using LogCluster.Core;
 
 namespace LogCluster.SchemaFormats.Common;
 
-/// <summary>A parsed schema with all that it refers to. Immutable. Each method throws only <see cref="SchemaException"/>.</summary>
+/// <summary>A parsed schema with its resolved references. Immutable. Each method throws only <see cref="SchemaException"/>.</summary>
 public abstract class Schema
 {
-    /// <summary>The text without its layout, as a registry stores it.</summary>
+    /// <summary>The schema text without its original formatting, as a registry stores it.</summary>
     public abstract string Text { get; }
 
-    /// <summary>The text with full names, and with a fixed order wherever the order means nothing.</summary>
+    /// <summary>The normalized text, with qualified names and a fixed order wherever order is insignificant.</summary>
     public abstract string NormalText { get; }
 
-    /// <summary>The same for two schemas that differ only in what generators of code add or rewrite.</summary>
+    /// <summary>The canonical form for lookups. It ignores what code generators add or rewrite.</summary>
     public virtual string Meaning => NormalText;
 
-    /// <summary>Says why this schema cannot read all data of another one; empty if it can.</summary>
+    /// <summary>Returns the reasons why this schema cannot read all data of the writer schema; empty if it is compatible.</summary>
     public IReadOnlyList<Conflict> ConflictsReading(Schema writer, WorkBudget effort) =>
         writer.GetType() == GetType()
             ? Guard(() => Compare(writer, effort))
             : [new("the schema", "the two have different formats", "Keep the format, or use another subject")];
 
-    /// <summary>Turns the bytes after the id into JSON, in UTF-8.</summary>
+    /// <summary>Decodes the payload that follows the schema id to UTF-8 JSON.</summary>
     public virtual byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
         Guard(() => JsonForms.Write(json => Read(payload, json, effort)));
 
-    /// <summary>Throws unless the bytes after the id are a value of this schema.</summary>
+    /// <summary>Validates the payload that follows the schema id. Throws if it does not match this schema.</summary>
     public virtual void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => Decode(payload, effort);
 
-    /// <summary>Turns JSON into the bytes after the id.</summary>
-    /// <param name="message">The name of a message of Protobuf; null for the first one.</param>
+    /// <summary>Encodes JSON as the payload that follows the schema id.</summary>
+    /// <param name="message">The Protobuf message name; null for the first one.</param>
     public byte[] Encode(ReadOnlyMemory<byte> json, WorkBudget effort, string? message = null) =>
         Guard(() =>
         {
@@ -39,7 +39,10 @@ public abstract class Schema
             return output.WrittenSpan.ToArray();
         });
 
-    /// <summary>System.Text.Json reports a wrong kind of value, a number out of range and broken Unicode in these ways.</summary>
+    /// <summary>
+    /// Runs a function, and converts System.Text.Json errors (wrong value kind, overflow, invalid Unicode) to
+    /// <see cref="SchemaException"/>.
+    /// </summary>
     internal static T Guard<T>(Func<T> work)
     {
         try
@@ -65,7 +68,7 @@ public abstract class Schema
 /// <param name="Remedy">A change that would be compatible.</param>
 public sealed record Conflict(string Place, string Problem, string Remedy)
 {
-    /// <summary>A comparison reports no more than so many.</summary>
+    /// <summary>The maximum number of conflicts that a compatibility check reports.</summary>
     public const int CountMax = 20;
 
     public override string ToString() => $"at {Excerpt.Of(Place)}, {Problem}. {Remedy}.";

@@ -9,7 +9,7 @@ namespace LogCluster.SchemaFormats.Common;
 /// </summary>
 public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 {
-    /// <summary>About a second.</summary>
+    /// <summary>The default budget of a request: about one second of work.</summary>
     public const long RequestSteps = 50_000_000;
 
     /// <summary>The cost of visiting one part of a schema or of a value.</summary>
@@ -22,7 +22,7 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 
     internal long StepsLeft => steps - StepsSpent;
 
-    /// <summary>The patterns that this task has compiled; null for one that the matcher cannot read.</summary>
+    /// <summary>The cache of patterns compiled by this task. The value is null for an unsupported pattern.</summary>
     internal Dictionary<string, PatternMatcher?> Patterns => field ??= new(StringComparer.Ordinal);
 
     public void Spend(long count)
@@ -32,7 +32,7 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
             throw new TooCostlyException("It takes too much work.");
     }
 
-    /// <summary>Goes one level deeper, until the result is disposed.</summary>
+    /// <summary>Enters one nesting level, until the result is disposed.</summary>
     public Level Descend()
     {
         Spend(PartSteps);
@@ -48,8 +48,8 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
     }
 }
 
-/// <summary>A schema is invalid, or a value does not fit it. The message is a sentence for the user.</summary>
+/// <summary>Thrown when a schema is invalid or a value does not match it. The message is a sentence for the user.</summary>
 public class SchemaException(string message, Exception? reason = null) : Exception(message, reason);
 
-/// <summary>A task has used up its <see cref="WorkBudget"/>.</summary>
+/// <summary>Thrown when a task exhausts its <see cref="WorkBudget"/>.</summary>
 public sealed class TooCostlyException(string message) : SchemaException(message);

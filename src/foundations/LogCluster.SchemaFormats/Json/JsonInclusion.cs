@@ -5,8 +5,8 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>
-/// Proves that a reader's schema allows every value that a writer's does. Where it finds no proof, it reports a conflict. A writer is a
-/// list of rules that all hold, so to ignore one of its keywords is always safe. Used once.
+/// Checks JSON Schema compatibility by proving that the reader accepts every value that the writer does. Without a proof, it reports a
+/// conflict. The writer is a conjunction of rules, so ignoring one of its keywords is always safe. Single use.
 /// </summary>
 internal sealed class JsonInclusion(WorkBudget effort)
 {
@@ -15,7 +15,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     private static readonly JsonKinds[] SingleKinds = [.. Enum.GetValues<JsonKinds>().Where(kind => int.IsPow2((int)kind))];
 
-    /// <summary>These are only compared for equality, each group as a whole.</summary>
+    /// <summary>The keyword groups that are compared only for equality, each group as a whole.</summary>
     private static readonly string[][] OpaqueKeywords =
     [
         ["not"],
@@ -26,7 +26,9 @@ internal sealed class JsonInclusion(WorkBudget effort)
     private readonly JsonValidator _validator = new(effort);
     private readonly Dictionary<JsonRule, int> _numbers = [];
 
-    /// <summary>The inclusions that are proven, or being proven. One that fails takes the later ones along, which may rest on it.</summary>
+    /// <summary>
+    /// The inclusions that are proven or in progress. A failed proof also removes the later entries, which may depend on it.
+    /// </summary>
     private readonly OrderedDictionary<string, bool> _assumed = new(StringComparer.Ordinal);
 
     public Conflict? Compare(JsonRule reader, List<JsonRule> writer, string place)
@@ -51,7 +53,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     private int NumberOf(JsonRule rule) => _numbers.TryGetValue(rule, out var number) ? number : _numbers[rule] = _numbers.Count;
 
-    /// <summary>Multiplies the choices out. Each valid value keeps all rules of at least one case.</summary>
+    /// <summary>Expands rules to disjunctive normal form: each valid value satisfies all rules of at least one case.</summary>
     private List<List<JsonRule>> CasesOf(IEnumerable<JsonRule> rules)
     {
         using var level = effort.Descend();
@@ -78,7 +80,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
         }
     }
 
-    /// <summary>Null if a pattern leaves it open.</summary>
+    /// <summary>Returns whether a value satisfies all rules, or null if an unsupported pattern was skipped.</summary>
     private bool? Allows(List<JsonRule> rules, JsonElement value)
     {
         _validator.HasSkippedPattern = false;
@@ -175,7 +177,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
                 ?? new(place, $"the reader's {keyword} has no choice for the writer's {JsonRule.WordsOf(kind)}", Loosen);
     }
 
-    /// <summary>True only if no value of these kinds keeps both the case and the other rules.</summary>
+    /// <summary>Returns true only if no value of these kinds satisfies both the case and the other rules.</summary>
     private bool AreDisjoint(List<JsonRule> one, List<JsonRule> others, JsonKinds kinds, bool looksInside) =>
         CasesOf(others)
             .TrueForAll(other =>

@@ -3,8 +3,8 @@ using System.Text.Json;
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>
-/// A schema or subschema of JSON Schema, with the keywords of draft 2020-12 whatever its own draft is. It has no annotations. References
-/// may form circles. Only the parser changes it.
+/// A JSON Schema or subschema, normalized to draft 2020-12 keywords and without annotations. References may form cycles. Only the parser
+/// mutates it.
 /// </summary>
 internal sealed class JsonRule
 {
@@ -14,7 +14,7 @@ internal sealed class JsonRule
 
     public JsonKinds Kinds { get; set; } = JsonKinds.All;
 
-    /// <summary>The values of <c>enum</c> or <c>const</c> by their identities; null without both.</summary>
+    /// <summary>The <c>enum</c> or <c>const</c> values, keyed by canonical string; null if neither keyword is present.</summary>
     public Dictionary<string, JsonElement>? Values { get; set; }
 
     /// <summary>The keywords whose value is a number.</summary>
@@ -26,7 +26,9 @@ internal sealed class JsonRule
 
     public bool HasUniqueItems { get; set; }
 
-    /// <summary>The keywords that hold subschemas: one with an empty name, a list by positions, or several by their names.</summary>
+    /// <summary>
+    /// The subschemas by keyword. The inner key is empty for a single subschema, an index for a list, and a name for a map.
+    /// </summary>
     public Dictionary<string, OrderedDictionary<string, JsonRule>> Parts { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The subschemas that must all hold for the same value.</summary>

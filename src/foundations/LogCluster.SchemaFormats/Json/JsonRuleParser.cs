@@ -6,13 +6,13 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>
-/// Reads JSON Schema from draft 4 to 2020-12; without <c>$schema</c>, draft 7. A <c>$ref</c> reaches only the documents that it was given.
-/// Used once.
+/// Parses JSON Schema drafts 4 to 2020-12; the default without <c>$schema</c> is draft 7. A <c>$ref</c> resolves only within the supplied
+/// documents. Single use.
 /// </summary>
-/// <param name="isStrict">Otherwise a <c>$ref</c> without a target allows everything: another registry may have fetched it.</param>
+/// <param name="isStrict">If false, a <c>$ref</c> without a target allows everything: another registry may have fetched it.</param>
 internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
 {
-    /// <summary>A rule takes much more memory than its text.</summary>
+    /// <summary>The work charged per rule, which uses much more memory than its text.</summary>
     private const int RuleSteps = 1_500;
 
     private static readonly Uri Home = new("https://schema.invalid/a/b/c/root");
@@ -219,7 +219,7 @@ internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
             ? Enum.Parse<JsonKinds>(word, ignoreCase: true)
             : throw new SchemaException($"{type.Shown()} is no type of JSON Schema.");
 
-    /// <summary>A value in a document, which a pointer may name.</summary>
+    /// <summary>A value in a document that a JSON pointer can address.</summary>
     private sealed class Place(JsonElement json, Uri origin, bool isModern)
     {
         public JsonElement Json => json;

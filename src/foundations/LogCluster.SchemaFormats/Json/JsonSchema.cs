@@ -4,10 +4,10 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Json;
 
-/// <summary>A schema of JSON Schema. Its payload is JSON already, so a record that breaks the schema can still be read.</summary>
+/// <summary>A parsed JSON Schema. The payload is already JSON, so a record that violates the schema can still be decoded.</summary>
 internal sealed class JsonSchema : Schema
 {
-    /// <summary>The index of a parsed document takes up to so many bytes for each of its own.</summary>
+    /// <summary>The work charged per payload byte: the most index memory that a parsed document needs for each input byte.</summary>
     private const long StepsPerByte = 12;
 
     private readonly JsonRule _root;

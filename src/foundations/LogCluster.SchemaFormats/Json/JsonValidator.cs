@@ -6,19 +6,19 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Json;
 
-/// <summary>Checks values against rules, within an effort. <c>format</c> is only an annotation. Not thread-safe.</summary>
+/// <summary>Validates JSON values against rules, within a work budget. <c>format</c> is only an annotation. Not thread-safe.</summary>
 internal sealed partial class JsonValidator(WorkBudget effort)
 {
-    /// <summary>A short pattern may repeat its parts into a large automaton.</summary>
+    /// <summary>The minimum work charged for compiling a pattern. Repetition can expand a short pattern into a large automaton.</summary>
     private const int CompilationSteps = 200_000;
 
-    /// <summary>It has met a pattern that RE2 lacks, such as a look-ahead, and has not checked it.</summary>
+    /// <summary>Whether validation skipped a pattern that RE2 does not support, such as a lookahead.</summary>
     public bool HasSkippedPattern { get; set; }
 
     public static bool IsMultiple(double value, double factor) =>
         Math.Abs(value) < 1e15 && factor is > 1e-12 and < 1e15 ? (decimal)value % (decimal)factor == 0 : double.IsInteger(value / factor);
 
-    /// <summary>The path and the first fault of a value; null if it is valid.</summary>
+    /// <summary>Validates a value. Returns the path and the first error, or null if it is valid.</summary>
     /// <param name="evaluated">Gets the properties or positions that the rule has looked at, if the value is valid.</param>
     public string? FaultOf(JsonRule rule, JsonElement value, HashSet<string>? evaluated = null)
     {
@@ -52,7 +52,7 @@ internal sealed partial class JsonValidator(WorkBudget effort)
         return fault;
     }
 
-    /// <summary>The subschemas of a rule that apply to a property.</summary>
+    /// <summary>Returns the subschemas of a rule that apply to a property.</summary>
     public List<JsonRule> RulesOf(JsonRule rule, string property)
     {
         effort.Spend(WorkBudget.PartSteps + property.Length);

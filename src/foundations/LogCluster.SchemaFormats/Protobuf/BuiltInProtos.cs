@@ -26,7 +26,7 @@ internal static class BuiltInProtos
         WrappersReflection.Descriptor,
     ];
 
-    /// <summary>The full name of a message of options.</summary>
+    /// <summary>Returns the fully qualified name of an options message.</summary>
     public static string NameOf(IMessage options) => $".{options.Descriptor.FullName}";
 
     public static FileDescriptorProto? FindDescriptor(string path) => Array.Find(WellKnown, file => file.Name == path)?.ToProto();

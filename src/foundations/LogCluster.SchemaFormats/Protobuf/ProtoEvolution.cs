@@ -3,8 +3,8 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
-/// The rules of "Updating a message type" in Protobuf's guide. Names of messages count too, because deserializers find their classes by
-/// them. Used once.
+/// Checks Protobuf compatibility by the rules of "Updating a message type" in the language guide. Message names must match too, because
+/// deserializers look up classes by name. Single use.
 /// </summary>
 internal sealed class ProtoEvolution(WorkBudget effort)
 {
@@ -26,7 +26,7 @@ internal sealed class ProtoEvolution(WorkBudget effort)
         return _conflicts;
     }
 
-    /// <summary>Types of one family have the same encoding.</summary>
+    /// <summary>Maps a type to a representative of the types with the same wire encoding.</summary>
     private static ProtoKind FamilyOf(ProtoKind kind) =>
         kind switch
         {

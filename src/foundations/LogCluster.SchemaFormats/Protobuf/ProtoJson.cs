@@ -7,8 +7,8 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
-/// Turns messages into JSON and back. Unlike Protobuf's own mapping, it shows the names of the schema, zeros, and long numbers as numbers,
-/// so that people can search for them.
+/// Converts Protobuf messages to and from JSON. Unlike the standard mapping, it keeps the schema's field names, includes zero values and
+/// writes 64-bit integers as numbers, so that users can search for them.
 /// </summary>
 internal sealed class ProtoJson(WorkBudget effort)
 {

@@ -6,7 +6,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>An option as a .proto file writes it. It has a constant, a string or members.</summary>
-/// <param name="Name">That of an extension begins with a parenthesis.</param>
+/// <param name="Name">The option name. An extension's name begins with a parenthesis.</param>
 internal sealed record ProtoOption(string Name, string? Constant = null, byte[]? Bytes = null, List<ProtoOption>? Members = null)
 {
     public string Text => Constant ?? Encoding.UTF8.GetString(Bytes ?? []);

@@ -5,14 +5,12 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Protobuf;
 
-/// <summary>
-/// Reads a .proto file of proto2, proto3 or edition 2023 into a descriptor, with its names and options not yet resolved. Used once.
-/// </summary>
+/// <summary>Parses a proto2, proto3 or edition 2023 .proto file into a descriptor with unresolved names and options. Single use.</summary>
 internal sealed class ProtoParser(string text, WorkBudget effort)
 {
     public const int FieldNumberMax = (1 << 29) - 1;
 
-    /// <summary>As in protoc.</summary>
+    /// <summary>The maximum message nesting depth, as in protoc.</summary>
     private const int NestingMax = 32;
 
     private static readonly Dictionary<string, ProtoKind> Scalars = Enum.GetValues<ProtoKind>()
@@ -22,7 +20,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
     private readonly ProtoTokens _tokens = new(text, effort);
     private readonly FileDescriptorProto _file = new();
 
-    /// <summary>The names of the open messages, each after a dot.</summary>
+    /// <summary>The names of the enclosing messages, each preceded by a dot.</summary>
     private string _scope = "";
 
     public List<(IMessage Target, string Scope, ProtoOption Option)> Options { get; } = [];

@@ -6,7 +6,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
-/// Prints a resolved descriptor as a .proto file. Messages keep their order, because records name them by their positions. Used once.
+/// Prints a resolved descriptor as a .proto file. Messages keep their order, because records name them by their positions. Single use.
 /// </summary>
 /// <param name="isSorted">Sorts imports, enums and fields.</param>
 internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, WorkBudget effort)
@@ -76,7 +76,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
         });
 
     /// <summary>
-    /// A map or a group declares a message where its field stands, so the messages before that one must be printed first.
+    /// Prints fields, messages and enums. A map or group field implicitly declares a message, so earlier messages must be printed first.
     /// </summary>
     private void PrintMembers(
         DescriptorProto? owner,

@@ -6,10 +6,10 @@ using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Protobuf;
 
-/// <summary>The words, numbers, strings and symbols of a .proto file, without its comments.</summary>
+/// <summary>Tokenizes a .proto file into identifiers, numbers, strings and symbols, skipping comments.</summary>
 internal sealed partial class ProtoTokens
 {
-    /// <summary>Also pays for the descriptor that the token becomes a part of.</summary>
+    /// <summary>The work charged per token, including its share of the resulting descriptor.</summary>
     private const int TokenSteps = 300;
 
     private readonly string _text;
@@ -22,12 +22,12 @@ internal sealed partial class ProtoTokens
         Advance();
     }
 
-    /// <summary>Empty at the end.</summary>
+    /// <summary>The next token; empty at the end of the input.</summary>
     public string Next { get; private set; } = "";
 
     public bool IsAtString => Next is ['"' or '\'', _, ..];
 
-    /// <summary>Writes bytes with the escapes of C, as protoc does.</summary>
+    /// <summary>Formats bytes with C escape sequences, as protoc does.</summary>
     public static string Escape(IEnumerable<byte> bytes) =>
         string.Concat(
             bytes.Select(one =>
@@ -75,7 +75,7 @@ internal sealed partial class ProtoTokens
             ? number
             : throw Fault("a number of 32 bits before this");
 
-    /// <summary>A name or a number with its sign. A whole number comes back in decimal.</summary>
+    /// <summary>Reads an identifier or a number with an optional sign. Integers are converted to decimal.</summary>
     public string ReadConstant()
     {
         Skip("+");
@@ -92,7 +92,7 @@ internal sealed partial class ProtoTokens
 
     public string ReadText() => Encoding.UTF8.GetString(ReadBytes());
 
-    /// <summary>Strings that follow each other are one.</summary>
+    /// <summary>Reads a string literal as bytes, concatenating adjacent literals.</summary>
     public byte[] ReadBytes()
     {
         if (!IsAtString)
@@ -103,7 +103,7 @@ internal sealed partial class ProtoTokens
         return Encoding.Latin1.GetBytes(bytes.ToString());
     }
 
-    /// <summary>A character for each byte of UTF-8.</summary>
+    /// <summary>Returns a string with one character for each UTF-8 byte of the text.</summary>
     private static string AsBytes(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
     private static string Unescape(string escape) =>

@@ -5,7 +5,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
-/// The types of a file and its imports, by their full names with a leading dot. To add a file resolves and checks its names.
+/// The symbol table of a file and its imports, keyed by full name with a leading dot. Adding a file resolves and validates its names.
 /// </summary>
 internal sealed class ProtoTypes(WorkBudget effort)
 {
@@ -18,7 +18,7 @@ internal sealed class ProtoTypes(WorkBudget effort)
 
     public static string ScopeOf(FileDescriptorProto file) => file.Package.Length == 0 ? "" : $".{file.Package}";
 
-    /// <summary>Returns the outermost messages of the file. Its imports must have been added.</summary>
+    /// <summary>Adds a file and returns its top-level messages. Its imports must have been added.</summary>
     public List<ProtoMessage> Add(FileDescriptorProto file)
     {
         var scope = ScopeOf(file);
@@ -68,7 +68,7 @@ internal sealed class ProtoTypes(WorkBudget effort)
         }
     }
 
-    /// <summary>From the innermost scope outwards.</summary>
+    /// <summary>Returns the full names that a name may resolve to, from the innermost scope outwards.</summary>
     private IEnumerable<string> Candidates(string name, string scope)
     {
         for (var end = name.StartsWith('.') ? 0 : scope.Length; end >= 0; end = scope.AsSpan(0, end).LastIndexOf('.'))
@@ -140,7 +140,7 @@ internal sealed class ProtoMessage(string name, DescriptorProto descriptor, List
 
     public Dictionary<int, ProtoField> Fields { get; } = [];
 
-    /// <summary>The fields by their own names, and by those for JSON.</summary>
+    /// <summary>The fields, keyed by both declared name and JSON name.</summary>
     public Dictionary<string, ProtoField> Named { get; } = new(StringComparer.Ordinal);
 
     public bool IsMapEntry =>
@@ -164,7 +164,9 @@ internal sealed class ProtoEnum(EnumDescriptorProto descriptor)
         descriptor.Value.ToLookup(value => value.Name, value => value.Number, StringComparer.Ordinal);
 }
 
-/// <summary>A field, with what its syntax or its features make of it. The name of an extension is in brackets.</summary>
+/// <summary>
+/// A resolved field, with the semantics implied by its syntax or edition features. The name of an extension is in brackets.
+/// </summary>
 internal sealed class ProtoField(
     string name,
     FieldDescriptorProto descriptor,
@@ -202,7 +204,7 @@ internal sealed class ProtoField(
     public bool IsPacked =>
         IsRepeated && IsNumeric && (descriptor.Options is { HasPacked: true } options ? options.Packed : file.HasSyntax);
 
-    /// <summary>A writer leaves its zero out, so a missing value is a zero.</summary>
+    /// <summary>Whether the field has implicit presence: writers omit zero, so a missing value means zero.</summary>
     public bool IsImplicit =>
         message is null
         && descriptor is { HasOneofIndex: false, HasExtendee: false }

@@ -21,7 +21,7 @@ internal static class ProtoWire
         Fixed32,
     }
 
-    /// <summary>The values of the known fields, by their numbers. A field that is not repeated has one.</summary>
+    /// <summary>Decodes the values of known fields, keyed by field number. A singular field has one value.</summary>
     public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget effort)
     {
         var (input, found) = (new ByteCursor(bytes), new SortedDictionary<int, List<ProtoValue>>());
@@ -72,7 +72,7 @@ internal static class ProtoWire
         output.Write(packed.WrittenSpan);
     }
 
-    /// <summary>The text of a number, a flag or a symbol.</summary>
+    /// <summary>Formats a numeric, boolean or enum value.</summary>
     public static string TextOf(ProtoField field, ulong bits) =>
         field.Kind switch
         {
@@ -87,7 +87,9 @@ internal static class ProtoWire
             _ => field.Symbols?.Names[(int)bits].FirstOrDefault() ?? $"{(int)bits}",
         };
 
-    /// <summary>The way back.</summary>
+    /// <summary>
+    /// Parses a numeric, boolean or enum value. Throws <see cref="SchemaException"/> if it does not fit the field's type.
+    /// </summary>
     public static ProtoValue NumberOf(ProtoField field, string text)
     {
         Int128? whole = Int128.TryParse(text, CultureInfo.InvariantCulture, out var parsed) ? parsed : null;

@@ -9,8 +9,8 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>
-/// A .proto file, given as text or as a descriptor in Base64. Both forms have the same <see cref="Text"/>. A payload begins with the
-/// position of its message in the file.
+/// A .proto file, given as text or as a descriptor in Base64. Both forms have the same <see cref="Text"/>. A payload begins with the index
+/// of its message type in the file.
 /// </summary>
 public sealed class ProtobufSchema : Schema
 {
@@ -45,7 +45,9 @@ public sealed class ProtobufSchema : Schema
     /// <summary>The descriptor in Base64, for <c>format=serialized</c>.</summary>
     public string Serialized => _file.ToByteString().ToBase64();
 
-    /// <summary>Also reads a payload without a position, as the first message: kafkajs's registry client writes those.</summary>
+    /// <summary>
+    /// Decodes a payload to JSON. Without a message index, as written by the kafkajs registry client, it uses the first message type.
+    /// </summary>
     public override byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort)
     {
         try
@@ -58,7 +60,7 @@ public sealed class ProtobufSchema : Schema
         }
     }
 
-    /// <summary>Demands the position, because Confluent's deserializers do.</summary>
+    /// <summary>Validates a payload. Requires the message index, as Confluent's deserializers do.</summary>
     public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => base.Decode(payload, effort);
 
     private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
@@ -74,7 +76,8 @@ public sealed class ProtobufSchema : Schema
     }
 
     /// <summary>
-    /// Serializers disagree on whether the hidden message of a map has a position: Python's counts it, and JavaScript's does not.
+    /// Resolves a payload's message index. Serializers disagree on implicit map entry messages: Python counts them, and JavaScript does
+    /// not.
     /// </summary>
     private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(
         ReadOnlyMemory<byte> payload,
@@ -140,7 +143,7 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
 
     public ProtoTypes Types { get; } = new(effort);
 
-    /// <param name="isStrict">Otherwise an unknown option or import is ignored, as other registries do.</param>
+    /// <param name="isStrict">If false, an unknown option or import is ignored, as other registries do.</param>
     public (FileDescriptorProto File, List<ProtoMessage> Messages) Load(string text, bool isStrict)
     {
         using var level = effort.Descend();
